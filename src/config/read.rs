@@ -24,7 +24,8 @@ pub fn read_all(source: impl Read) -> Result<Vec<u8>> {
 }
 
 fn read_up_to(source: impl Read, largest: u64) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
+    // Most files fit, and take one read.
+    let mut bytes = Vec::with_capacity(8 << 10);
     if source.take(largest + 1).read_to_end(&mut bytes)? as u64 > largest {
         return Err(Error::new(ErrorKind::FileTooLarge, format!("it holds more than {} MB", largest >> 20)));
     }

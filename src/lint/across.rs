@@ -75,6 +75,9 @@ pub fn fold_causes(files: &mut [LintedFile]) {
 /// A way back that does to a table what its way up does needs no finding of its own, unless that says what to ask or to write, or
 /// that writes wait for longer, or for another reason.
 fn fold_ways_back(files: &mut [LintedFile]) {
+    if !files.iter().flat_map(|file| &file.findings).any(|finding| finding.back) {
+        return;
+    }
     let version = |file: &LintedFile| version_of(&file.path).unwrap_or_else(|| file.path.clone());
     let mut said: HashMap<(String, &'static str, String), (Severity, Option<u64>)> = HashMap::new();
     for file in &*files {

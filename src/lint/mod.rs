@@ -272,7 +272,7 @@ fn about(rule: &Rule, ignore: &Ignore, message: String) -> Finding {
 /// The comments of a file that speak to the linter.
 fn ignores(script: &Script<'_>) -> Vec<Ignore> {
     // Hardly a file has one, and reading comments is slow.
-    if memchr::memmem::find(script.text.as_bytes(), b"schema:").is_none() {
+    if !script.text.contains("schema:") {
         return Vec::new();
     }
     let read = |range: Range<usize>| Ignore::read(script.text.get(range.clone())?, range.start);

@@ -233,7 +233,7 @@ impl<'a> Script<'a> {
     /// ALTER TABLE statements of tables that hold rows already.
     pub fn alters(&self) -> impl Iterator<Item = (&Unit<'a>, &AlterTable)> {
         self.units.iter().filter_map(|unit| match &unit.ast.body {
-            Body::AlterTable(alter) if !self.is_new(unit, &alter.table) => Some((unit, &**alter)),
+            Body::AlterTable(alter) if !unit.of_new_table => Some((unit, &**alter)),
             _ => None,
         })
     }
@@ -315,15 +315,17 @@ impl<'a> Script<'a> {
         // NULLs are no duplicates, need no parent, and satisfy a condition on them alone.
         let table = unit.ast.objects.first()?;
         let null = |name: &&Ident| self.holds_nulls(unit, table, name);
+        let allows_all =
+            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&&part.column));
         let harmless = match (clause.map(|clause| &clause.operation), &unit.ast.body) {
             // In a primary key each NULL becomes 0.
             (Some(Operation::AddKey(key)), _) if key.key_type == KeyType::Primary => false,
-            (Some(Operation::AddKey(key)), _) => key.parts.iter().any(|part| null(&&part.column)),
+            (Some(Operation::AddKey(key)), _) => allows_all(key),
             (Some(Operation::AddForeignKey(key)), _) => key.columns.iter().any(|name| null(&name)),
             (Some(Operation::AddCheck(check)), _) => {
                 !check.expr.facts.columns.is_empty() && check.expr.facts.columns.iter().all(|name| null(&name))
             }
-            (None, Body::CreateIndex(create)) => create.key.parts.iter().any(|part| null(&&part.column)),
+            (None, Body::CreateIndex(create)) => allows_all(&create.key),
             _ => false,
         };
         if harmless || self.is_empty(unit, table) {
@@ -573,6 +575,7 @@ fn follow<'a>(
         let judged = as_sent && !statement.unfinished;
         let Followed { applied, trust, earlier, unique, unheard, first } =
             course.follow(direction, &ast, &statement, &profile, judged);
+        let of_new_table = ast.objects.first().is_some_and(|name| tables.is_new(name, statement.database.as_deref(), moment));
         tables.apply(&ast, statement.database.as_deref(), moment);
         deeds.apply(&ast, moment);
         if let Body::Set(assignments) = &ast.body {
@@ -607,6 +610,7 @@ fn follow<'a>(
             unheard,
             first,
             profile,
+            of_new_table,
             cost: OnceCell::new(),
             tables: OnceCell::new(),
             dml: OnceCell::new(),

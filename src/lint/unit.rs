@@ -89,6 +89,8 @@ pub struct Unit<'a> {
     pub(super) unheard: bool,
     /// No statement before it, in files that are reported on, has made or changed its table.
     pub(super) first: bool,
+    /// The file has made the first table that it names.
+    pub(super) of_new_table: bool,
     pub(super) cost: OnceCell<Option<Cost>>,
     pub(super) tables: OnceCell<Option<(Arc<Table>, Arc<Table>)>>,
     pub(super) dml: OnceCell<Option<Dml>>,
@@ -157,7 +159,7 @@ impl Unit<'_> {
 
     /// `db.table`, or what is known of it, in the quotes in which messages name things.
     pub fn quoted(&self, table: &ObjectName) -> String {
-        format!("`{}`", table.qualified(None))
+        ["`", &table.qualified(None), "`"].concat()
     }
 }
 

@@ -1,8 +1,6 @@
 //! Which database system a file is for. Projects keep `x.mysql.up.sql` beside `x.postgres.up.sql`, and `mysql/` beside
 //! `postgres/`.
 
-use memchr::memmem;
-
 /// Words by which files and folders are called after a system.
 const NAMES: &[(&str, &[&str])] = &[
     (OURS, &["mysql", "mariadb", "percona", "innodb"]),
@@ -181,16 +179,14 @@ pub struct Signs {
 impl Signs {
     /// Reads the beginning of a text.
     pub fn of(text: &str) -> Self {
-        let text = text.as_bytes();
-        let text = text[..text.len().min(ENOUGH)].to_ascii_lowercase();
-        let has = |sign: &&&str| memmem::find(&text, sign.as_bytes()).is_some();
+        let text = String::from_utf8_lossy(&text.as_bytes()[..text.len().min(ENOUGH)]).to_ascii_lowercase();
+        let has = |sign: &&&str| text.contains(**sign);
         let foreign = |(_, signs): &&(&str, &[&str])| {
             let mut found = signs.iter().filter(has);
             found.next().is_some_and(|first| CERTAIN.contains(first) || found.next().is_some())
         };
         let begins = |sign: &&str| {
-            let mut lines = text.split(|byte| *byte == b'\n').map(|line| line.trim_ascii_start());
-            has(&sign) && lines.any(|line| line.starts_with(sign.as_bytes()))
+has(&sign) && text.lines().any(|line| line.trim_ascii_start().starts_with(sign))
         };
         let never = NEVER_OURS.iter().find(|(_, signs)| signs.iter().any(|sign| has(&sign)));
         Self {

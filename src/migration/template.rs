@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-use memchr::memmem;
 
 use super::system::named_in;
 use crate::sql::{Dialect, Lexer, TokenKind};
@@ -31,7 +30,7 @@ struct Open {
 /// Finds the tags of a text. In strings and comments there are none: the texts of mails are full of them.
 pub(super) fn read(text: &str, dialect: Dialect) -> Template {
     let mut template = Template::default();
-    let has = |opening: &str| memmem::find(text.as_bytes(), opening.as_bytes()).is_some();
+    let has = |opening: &str| text.contains(opening);
     if !has("{{") && !has("{%") {
         return template;
     }

@@ -302,7 +302,7 @@ impl Iterator for Lexer<'_> {
 
 /// The tokens that the server's parser sees.
 pub fn tokens(text: &str, dialect: Dialect) -> Vec<Token> {
-    let mut tokens = Vec::with_capacity(text.len() / 8);
+    let mut tokens = Vec::with_capacity(text.len() / 8 + 32);
     tokens.extend(Lexer::new(text, dialect).filter(|token| token.kind.is_significant()));
     tokens
 }

@@ -97,6 +97,9 @@ fn slashed(path: &Path) -> String {
 /// The path from `base`, as it was typed where it stands elsewhere. Links count only where the names alone do not lead
 /// there, so that a path that was typed from `base` stays what it is.
 fn key(path: &Path, base: &Path) -> String {
+    if base.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_))) {
+        return slashed(&without_dots(path));
+    }
     let by_name = || {
         let (path, base) = (std::path::absolute(path).ok()?, std::path::absolute(base.join(".")).ok()?);
         without_dots(&path).strip_prefix(without_dots(&base)).ok().map(slashed)
@@ -237,7 +240,9 @@ fn search(folder: &Path, base: &Path, depth: Option<usize>) -> Result<Vec<Input>
         }
         let path = entry.path();
         if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql")) {
-            within(path, folder)?;
+            if entry.file_type().is_some_and(|kind| !kind.is_file()) {
+                within(path, folder)?;
+            }
             found.push(input(path));
         } else if let Some(program) = migration::program(&slashed(path))
             && std::path::absolute(path).is_ok_and(|path| migration::is_migration(&slashed(&path)))

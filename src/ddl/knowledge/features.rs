@@ -155,7 +155,7 @@ fn alias_of_delete(text: &str, dialect: Dialect) -> Option<Feature> {
 
 /// MySQL's `CAST(.. AS JSON)`. One is enough to say so.
 fn cast_as_json(text: &str, dialect: Dialect) -> Option<Feature> {
-    let has = |word: &str| memchr::memmem::find(text.as_bytes(), word.as_bytes()).is_some();
+    let has = |word: &str| text.contains(word);
     if !has("JSON)") && !has("json)") {
         return None;
     }
@@ -183,7 +183,7 @@ fn cast_as_json(text: &str, dialect: Dialect) -> Option<Feature> {
 
 /// MySQL's `column->'$.path'`, which MariaDB does not read. One is enough to say so.
 fn arrow(text: &str, dialect: Dialect) -> Option<Feature> {
-    memchr::memmem::find(text.as_bytes(), b"->")?;
+    text.contains("->").then_some(())?;
     let tokens = tokens(text, dialect);
     let is = |index: usize, byte: u8| tokens.get(index).is_some_and(|token| token.kind == TokenKind::Punct(byte));
     let touch = |index: usize| tokens[index].span.end == tokens[index + 1].span.start;

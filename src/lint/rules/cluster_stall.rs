@@ -122,6 +122,7 @@ fn inserts_members(unit: &Unit<'_>) -> bool {
 
 /// The statement with new members of an ENUM or SET after the old ones, where that is cheaper.
 fn appended(unit: &Unit<'_>) -> Option<String> {
+    unit.ast.operations().into_iter().find_map(Operation::redefined)?;
     let applied = Applied { before: unit.before.clone(), after: unit.after.clone(), ..Applied::default() };
     let judgement = judge(&unit.ast, unit.sql, &applied, &unit.profile);
     append_members(&unit.ast, unit.sql, &applied, &judgement, &unit.profile).map(|(sql, _)| sql)
@@ -130,6 +131,9 @@ fn appended(unit: &Unit<'_>) -> Option<String> {
 /// The first clause that is as expensive as the whole statement; else its head.
 fn blame(script: &Script<'_>, unit: &Unit<'_>) -> Range<usize> {
     let (Body::AlterTable(alter), Some(whole)) = (&unit.ast.body, script.cost(unit)) else { return unit.head() };
+    if let [only] = &alter.clauses[..] {
+        return unit.range(only.span);
+    }
     let worst = alter.clauses.iter().find(|clause| {
         let own = script.clause_cost(unit, clause);
         own.is_some_and(|own| own.moves == whole.moves && own.algorithm == whole.algorithm)

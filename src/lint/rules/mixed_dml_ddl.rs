@@ -30,8 +30,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         !script.is_new(unit, table) && !names_a_version(&table.name.value)
     };
     let Some(ddl) = up().find(changes_schema) else { return };
-    let lines = LineIndex::new(script.text);
-    let line = |unit: &Unit<'_>| lines.line(unit.offset);
+    let line = |unit: &Unit<'_>| LineIndex::new(script.text).line(unit.offset);
     let transaction =
         up().take_while(|unit| unit.offset < ddl.offset).filter(|unit| unit.ast.kind == Kind::Transaction);
     let begins = |unit: &Unit<'_>| {

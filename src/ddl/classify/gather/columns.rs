@@ -220,8 +220,8 @@ fn in_key(table: &Table, column: &Column) -> bool {
 
 /// Whether the server takes the column for JSON: it does so by a check of the column's own, whatever the type.
 fn was_json(table: &Table, column: &Column) -> bool {
-    let reads = format!("json_valid({})", column.name.to_lowercase());
-    table.checks.iter().any(|check| check.column == Some(column.id) && plain_text(&check.text) == reads)
+    let reads = || format!("json_valid({})", column.name.to_lowercase());
+    table.checks.iter().any(|check| check.column == Some(column.id) && plain_text(&check.text) == reads())
 }
 
 /// Whether it still does after the statement. What MODIFY and CHANGE define is JSON only where it is called so.
