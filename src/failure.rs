@@ -82,6 +82,10 @@ impl fmt::Display for Unseen {
 /// A text as a sentence: it ends with one full stop, also where it holds the words of an error that has one already.
 pub fn sentence(text: impl Into<String>) -> String {
     let mut text = text.into();
+    // SQL that goes on: `MODIFY COLUMN a ..`.
+    if text.ends_with(" ..") {
+        return text;
+    }
     text.truncate(text.trim_end_matches('.').len());
     text.push('.');
     text

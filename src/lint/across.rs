@@ -197,14 +197,14 @@ fn matters(file: &LintedFile, finding: &Finding) -> Vec<Matter> {
     }
     // What MariaDB lacks it lacks in all migrations.
     let said = finding.message.split(" The same ").next().unwrap_or_default();
-    if said.starts_with("MariaDB has no ") && !finding.back && is_versioned(&file.path) {
+    if said.starts_with("MariaDB has no ") && !finding.back {
         return vec![(finding.rule, false, String::new(), said.to_owned())];
     }
     let matter = |(span, table): (&Range<usize>, Option<&str>)| {
         let words: Vec<&str> = file.text.get(span.clone()).unwrap_or_default().split_whitespace().collect();
         (finding.rule, finding.back, table.unwrap_or_default().to_owned(), words.join(" "))
     };
-    finding.spans().zip(finding.tables()).map(matter).collect()
+    finding.subjects().zip(finding.tables()).map(matter).collect()
 }
 
 #[cfg(test)]
@@ -287,5 +287,20 @@ mod tests {
         assert_eq!(told("missing-primary-key", &[("schema.sql", a), ("t1.sql", a)]).len(), 2);
         assert_eq!(told("missing-primary-key", &[("R__a.sql", a), ("V1__a.sql", a)]).len(), 2);
         assert_eq!(told("missing-primary-key", &[("R__a.sql", a), ("schema.sql", a)]).len(), 2);
+    }
+
+    #[test]
+    fn statements_that_only_begin_alike_are_not_the_same() {
+        let count = |second| told("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b"), ("V2__b.sql", second)]).len();
+        assert_eq!((count("UPDATE t SET a = b"), count("UPDATE t SET c = d")), (1, 2));
+    }
+
+    #[test]
+    fn a_way_up_names_its_other_tables_and_no_line_of_the_way_back() {
+        let found = told("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b;\nUPDATE u SET a = b;")]);
+        assert!(found[0].1.ends_with("The same goes for `u` (line 2)."), "{found:?}");
+        let ways = "-- +goose Up\nCREATE INDEX a ON t (a);\n-- +goose Down\nCREATE INDEX b ON t (b);";
+        let found = told("cluster-stall", &[("1_a.sql", ways)]);
+        assert!(found.len() == 1 && !found[0].1.contains("line 4"), "{found:?}");
     }
 }

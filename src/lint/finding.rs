@@ -71,6 +71,8 @@ pub enum Problem {
     HalfDone,
     /// The change cannot roll through the cluster node by node.
     Roll,
+    /// A new table has no primary key.
+    NoKey,
 }
 
 /// Another place of a file of which the same is to be said.
@@ -78,6 +80,8 @@ pub enum Problem {
 pub struct Place {
     /// Its bytes.
     pub span: Range<usize>,
+    /// As [`Finding::subject`].
+    pub subject: Range<usize>,
     /// The table that the statement there is about, in the quotes of messages.
     pub table: Option<String>,
 }
@@ -100,6 +104,8 @@ pub struct Finding {
     pub severity: Severity,
     /// The bytes of the file that the finding is about.
     pub span: Range<usize>,
+    /// The bytes that another file must have as well to have the same finding: the whole statement, where `span` is only its head.
+    pub subject: Range<usize>,
     /// What happens, in a sentence that names the table or column.
     pub message: String,
     /// What to do, in a sentence or two.
@@ -144,6 +150,7 @@ impl Finding {
         Self {
             rule,
             severity,
+            subject: span.clone(),
             span,
             message,
             help: None,
@@ -172,9 +179,15 @@ impl Finding {
         !self.back && (!self.note || self.severity > Severity::Info)
     }
 
-    /// All places that it is about.
-    pub(super) fn spans(&self) -> impl Iterator<Item = &Range<usize>> {
-        std::iter::once(&self.span).chain(self.also.iter().map(|place| &place.span))
+    /// Its own place, and the others, which it no longer has then.
+    pub(super) fn take_places(&mut self) -> impl Iterator<Item = Place> + use<> {
+        let own = Place { span: self.span.clone(), subject: self.subject.clone(), table: self.table.clone() };
+        std::iter::once(own).chain(std::mem::take(&mut self.also))
+    }
+
+    /// The subjects of all places that it is about.
+    pub(super) fn subjects(&self) -> impl Iterator<Item = &Range<usize>> {
+        std::iter::once(&self.subject).chain(self.also.iter().map(|place| &place.subject))
     }
 
     /// The tables of these places.

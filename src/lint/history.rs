@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use super::context::Context;
 use super::earlier::{Columns, Earlier};
+use super::finding::Finding;
 use super::inner::{By, Runs};
+use super::keyless::Keyless;
 use super::listed::Listed;
 use super::piece::Piece;
 use super::unique::{Unique, UniqueKeys};
@@ -32,6 +34,7 @@ pub struct History {
     blocks_instant: bool,
     pub(super) piece: Piece,
     pub(super) listed: Listed,
+    pub(super) keyless: Keyless,
     /// Tables, in lower case, that files which are reported on have made or changed.
     reported: HashSet<String>,
     /// The file is there for its tables only.
@@ -82,6 +85,7 @@ impl History {
             blocks_instant: false,
             piece: Piece::default(),
             listed: Listed::default(),
+            keyless: Keyless::default(),
             reported: HashSet::new(),
             silent: false,
             slips: (false, false),
@@ -94,6 +98,11 @@ impl History {
     /// Something that is no SQL changes the tables, too.
     pub fn doubt_all(&mut self) {
         self.any_doubted = true;
+    }
+
+    /// Whether a later file has fixed what was found in an earlier one.
+    pub fn has_fixed(&self, finding: &Finding) -> bool {
+        self.keyless.has_fixed(finding)
     }
 
     /// The next file begins: a default database was the last one's.
@@ -608,5 +617,21 @@ mod tests {
         assert_eq!(severities(&[TABLE, add, add], false), [Severity::Warning], "others come after it");
         assert_eq!(severities(&[TABLE, add, add, TABLE], true), none, "the second time nobody is sure any more");
         assert_eq!(severities(&[TABLE, &format!("BEGIN NOT ATOMIC IF @a THEN {add}; END IF; END"), add], true), none);
+    }
+
+    #[test]
+    fn a_later_file_may_give_a_table_its_key() {
+        let fixed = |later: &str| {
+            let context = Context { among_others: true, ..Context::default() };
+            let mut history = History::new(&context);
+            let [first, _] =
+                [("V1__x.sql", "CREATE TABLE t (a INT NOT NULL)"), ("V2__x.sql", later)].map(|(path, text)| {
+                    lint_in(path, text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+                });
+            history.has_fixed(&first[0])
+        };
+        assert!(fixed("ALTER TABLE t ADD PRIMARY KEY (a)") && fixed("DROP TABLE t"));
+        assert!(!fixed("RENAME TABLE t TO u") && !fixed("DROP TABLE t; CREATE TABLE t (a INT)"));
+        assert!(!fixed("RENAME TABLE t TO u; CREATE TABLE t (a INT PRIMARY KEY)"));
     }
 }

@@ -17,6 +17,7 @@ mod framework;
 mod fresh;
 mod history;
 mod inner;
+mod keyless;
 mod listed;
 mod piece;
 mod rule;

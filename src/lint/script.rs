@@ -316,7 +316,7 @@ impl<'a> Script<'a> {
         let table = unit.ast.objects.first()?;
         let null = |name: &&Ident| self.holds_nulls(unit, table, name);
         let allows_all =
-            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&&part.column));
+            |key: &KeyDef| key.key_type == KeyType::Index || key.parts.iter().any(|part| null(&&part.column));
         let harmless = match (clause.map(|clause| &clause.operation), &unit.ast.body) {
             // In a primary key each NULL becomes 0.
             (Some(Operation::AddKey(key)), _) if key.key_type == KeyType::Primary => false,
@@ -575,7 +575,8 @@ fn follow<'a>(
         let judged = as_sent && !statement.unfinished;
         let Followed { applied, trust, earlier, unique, unheard, first } =
             course.follow(direction, &ast, &statement, &profile, judged);
-        let of_new_table = ast.objects.first().is_some_and(|name| tables.is_new(name, statement.database.as_deref(), moment));
+        let of_new_table =
+            ast.objects.first().is_some_and(|name| tables.is_new(name, statement.database.as_deref(), moment));
         tables.apply(&ast, statement.database.as_deref(), moment);
         deeds.apply(&ast, moment);
         if let Body::Set(assignments) = &ast.body {
@@ -619,10 +620,11 @@ fn follow<'a>(
         if let Some(unit) = units.last_mut().filter(|unit| unit.ast.kind == Kind::Dml && judged) {
             unit.before = unit.dml().and_then(|dml| course.table(direction, &dml.table, unit.database.as_deref()));
         }
-        if let Some(unit) =
-            units.last().filter(|unit| unit.ast.kind.class() == Class::Dml && direction == Direction::Up)
-        {
-            course.history.listed.follow(unit);
+        if let Some(unit) = units.last().filter(|_| direction == Direction::Up) {
+            match unit.ast.kind.class() {
+                Class::Dml => course.history.listed.follow(unit),
+                _ => course.history.keyless.follow(unit),
+            }
         }
     }
     course.history.piece.end(&deeds, &units);

@@ -14,8 +14,9 @@ use std::ops::Range;
 use super::ask::advice;
 use super::finding::{Finding, Place, Problem, Severity};
 use super::rule::Group;
-use super::rules::{ADD_COLUMN_WITH_INDEX, RULES, SPLIT_ALTER};
+use super::rules::{ADD_COLUMN_WITH_INDEX, CLUSTER_STALL, RULES, SPLIT_ALTER};
 use super::script::Script;
+use crate::ddl::ast::Kind;
 use crate::failure::sentence;
 use crate::sql::LineIndex;
 
@@ -76,6 +77,13 @@ pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
     }
     let mut needless = needless.into_iter();
     findings.retain(|_| !needless.next().unwrap_or_default());
+    let stalls = findings.iter().filter(|one| one.about == Some(Problem::Stall));
+    let named: HashSet<usize> =
+        stalls.flat_map(|one| &one.also).filter_map(|place| script.unit_at(place.span.start)).collect();
+    findings.retain(|one| {
+        let only_waits = one.rule == CLUSTER_STALL.id && one.waits.is_some();
+        !only_waits || script.unit_at(one.span.start).is_none_or(|unit| !named.contains(&unit))
+    });
     // Where a new column comes in a statement of its own, its place costs nothing.
     let cheaper = |one: &&Finding| {
         [ADD_COLUMN_WITH_INDEX.id, SPLIT_ALTER.id].contains(&one.rule)
@@ -95,9 +103,14 @@ pub(super) fn gather(script: &Script<'_>, findings: &mut Vec<Finding>) {
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     for mut finding in findings.drain(..) {
         let unit = script.unit_at(finding.span.start);
-        let named = unit.and_then(|at| Some((at, script.units[at].ast.objects.first()?)));
-        let first = named.map(|(at, table)| script.units[at].quoted(table));
-        finding.table = finding.table.take().or(first);
+        if let Some(unit) = unit.map(|at| &script.units[at]) {
+            let first = unit.ast.objects.first().or_else(|| Some(&unit.dml()?.table));
+            finding.table = finding.table.take().or_else(|| first.map(|table| unit.quoted(table)));
+            // A dump writes a table in other words than the migration that made it.
+            if finding.span.start == unit.whole().start && unit.ast.kind != Kind::CreateTable {
+                finding.subject = unit.whole();
+            }
+        }
         let unit = unit.filter(|_| finding.instead.is_none() && finding.fix.is_none());
         if let (Some(unit), Some(column)) = (unit, &finding.column) {
             match firsts.entry((unit, finding.rule, finding.severity)) {
@@ -159,10 +172,9 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
     let mut needless = HashSet::new();
     for (index, key) in all {
         if let Some(chosen) = longest.get(&key).filter(|chosen| **chosen != index) {
-            let own = Place { span: findings[index].span.clone(), table: findings[index].table.clone() };
-            let others = std::mem::take(&mut findings[index].also);
+            let others = findings[index].take_places();
             let places = &mut findings[*chosen].also;
-            places.extend([own].into_iter().chain(others));
+            places.extend(others);
             places.sort_by_key(|place| place.span.start);
             same.remove(&index);
             same.insert(*chosen, false);
@@ -175,19 +187,22 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
 /// Of findings that say the same of several places, columns or tables leaves the first, which names the others. It has the
 /// questions and the rewrites of all.
 pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
-    let mut firsts: HashMap<(&'static str, Severity, bool, String), (usize, String)> = HashMap::new();
+    let mut firsts: HashMap<_, (usize, String)> = HashMap::new();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     // Whether only names differ in the others.
     let mut others: HashMap<usize, bool> = HashMap::new();
-    for finding in findings.drain(..) {
-        let (named, plain) = if finding.depends { Default::default() } else { alike(&finding.message) };
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    findings.iter().for_each(|finding| *counts.entry(finding.rule).or_default() += 1);
+    for mut finding in findings.drain(..) {
+        let (named, plain) =
+            if finding.depends || counts[finding.rule] == 1 { Default::default() } else { alike(&finding.message) };
         // What to write instead for one table is nothing for another one.
-        match firsts.entry((finding.rule, finding.severity, finding.instead.is_some(), plain)) {
+        match firsts.entry((finding.rule, finding.severity, finding.back, finding.instead.is_some(), plain)) {
             Entry::Occupied(first) => {
                 let (first, words) = first.get();
                 *others.entry(*first).or_insert(true) &= *words == named;
                 let first = &mut kept[*first];
-                first.also.push(Place { span: finding.span, table: finding.table });
+                first.also.extend(finding.take_places());
                 first.asks.extend(finding.asks);
                 if let (Some(all), Some(more)) = (&mut first.instead, finding.instead) {
                     if all.ends_with(LIKEWISE) {
@@ -199,6 +214,7 @@ pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
             }
             Entry::Vacant(none) => {
                 none.insert((kept.len(), named));
+                others.extend((!finding.also.is_empty()).then_some((kept.len(), true)));
                 kept.push(finding);
             }
         }
@@ -220,6 +236,7 @@ pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
 
 fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -> usize) {
     let own = line(&finding.span);
+    finding.also.sort_by_key(|place| place.span.start);
     let same_table = finding.depends || finding.also.iter().all(|other| other.table == finding.table);
     let mut places: Vec<String> = Vec::new();
     if same_table {
@@ -229,7 +246,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
     } else {
         let mut tables: Vec<(&Option<String>, Vec<String>)> = Vec::new();
         let mut known = HashMap::new();
-        for Place { span, table } in &finding.also {
+        for Place { span, table, .. } in &finding.also {
             let at = *known.entry(table).or_insert(tables.len());
             if at == tables.len() {
                 tables.push((table, Vec::new()));

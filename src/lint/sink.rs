@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::ask::Question;
-use super::finding::{Edit, Finding, Problem, Severity};
+use super::finding::{Edit, Finding, Place, Problem, Severity};
 use super::wait::Wait;
 
 /// Collects the findings of one file.
@@ -53,6 +53,12 @@ impl Draft<'_> {
     /// The table that it is about, where that is not the first one that the statement names.
     pub fn table(self, name: String) -> Self {
         self.0.table = Some(name);
+        self
+    }
+
+    /// Other statements that have a part in the same problem. They get no finding of their own that only says the same.
+    pub fn also(self, places: impl IntoIterator<Item = Place>) -> Self {
+        self.0.also.extend(places);
         self
     }
 

@@ -14,6 +14,10 @@ const NAMES: &[(&str, &[&str])] = &[
     ("SQL Anywhere", &["sqlanywhere", "sybase"]),
     ("H2", &["h2", "hsqldb", "hsql", "derby"]),
     ("Db2", &["db2"]),
+    ("Dameng", &["dameng"]),
+    ("DuckDB", &["duckdb"]),
+    ("openGauss", &["opengauss", "gaussdb"]),
+    ("Vertica", &["vertica"]),
     ("Firebird", &["firebird"]),
     ("Informix", &["informix"]),
     ("ClickHouse", &["clickhouse"]),
@@ -152,7 +156,7 @@ const ENOUGH: usize = 64 * 1024;
 
 /// The system that a path names, where it is neither MariaDB nor MySQL. `path` has `/` between its parts.
 pub fn named_for(path: &str) -> Option<&'static str> {
-    let path = path.to_ascii_lowercase();
+    let path = in_one_word(path.to_ascii_lowercase());
     let mut parts = path.rsplit('/');
     let name = parts.next().unwrap_or_default();
     let stem = name.strip_suffix(".sql").unwrap_or(name);
@@ -163,6 +167,17 @@ pub fn named_for(path: &str) -> Option<&'static str> {
     // What is above may be somebody's home.
     let found = stem.or_else(|| parts.take(6).find_map(folder));
     found.filter(|system| *system != OURS)
+}
+
+/// `SQL_SERVER` is `sqlserver`. `mysql-server` is not.
+fn in_one_word(mut path: String) -> String {
+    for name in ["sql_server", "sql-server", "sql server", "ms_sql", "ms-sql"] {
+        let begins_word = |at: &usize| !path[..*at].ends_with(|letter: char| letter.is_ascii_alphabetic());
+        if let Some(at) = path.match_indices(name).map(|(at, _)| at).find(begins_word) {
+            path.replace_range(at..at + name.len(), "sqlserver");
+        }
+    }
+    path
 }
 
 /// What a text shows of the system that it is for.
@@ -185,9 +200,7 @@ impl Signs {
             let mut found = signs.iter().filter(has);
             found.next().is_some_and(|first| CERTAIN.contains(first) || found.next().is_some())
         };
-        let begins = |sign: &&str| {
-has(&sign) && text.lines().any(|line| line.trim_ascii_start().starts_with(sign))
-        };
+        let begins = |sign: &&str| has(&sign) && text.lines().any(|line| line.trim_ascii_start().starts_with(sign));
         let never = NEVER_OURS.iter().find(|(_, signs)| signs.iter().any(|sign| has(&sign)));
         Self {
             foreign: never.or_else(|| SIGNS.iter().find(foreign)).map(|(system, _)| *system),
@@ -301,5 +314,13 @@ mod tests {
         ] {
             assert_eq!(Signs::of(text).system(), system, "{text}");
         }
+    }
+
+    #[test]
+    fn a_name_may_be_written_in_two_words() {
+        assert_eq!(named_for("db/SQL_SERVER/V1__init___SQL_SERVER.sql"), Some("SQL Server"));
+        assert_eq!(named_for("schema-ms-sql.sql"), Some("SQL Server"));
+        assert_eq!(named_for("mysql-server/V1__init.sql"), None);
+        assert_eq!(named_for("items_sql/V1__init.sql"), None);
     }
 }

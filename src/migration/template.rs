@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-
 use super::system::named_in;
 use crate::sql::{Dialect, Lexer, TokenKind};
 

@@ -103,9 +103,11 @@ pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played,
         relays.push(Relay::new(History::new(manner.context)));
     }
     played.left_out.retain(|_, files| *files > 0);
-    for outcome in in_parallel(jobs, |job| one(job, &relays, manner))? {
+    for (relay, outcome) in in_parallel(jobs, |job| (job.relay, one(job, &relays, manner)))? {
         match outcome? {
-            Outcome::Linted(file, fix) => {
+            Outcome::Linted(mut file, fix) => {
+                let (_, history) = relays[relay].state.get_mut().unwrap_or_else(PoisonError::into_inner);
+                file.findings.retain(|finding| !history.has_fixed(finding));
                 match fix {
                     Fix::None => {}
                     Fix::Written => played.fixed.push(file.path.clone()),

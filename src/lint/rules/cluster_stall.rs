@@ -50,7 +50,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let in_vain = in_vain(unit);
         let unless = match made_anew(unit).filter(|_| cost.moves == Moves::Keys) {
             Some(keys) => format!(" Nothing is built if {keys} today."),
-            None if cost.moves == Moves::Rows && script.depends_on_charset(unit) && !changes_type(unit) => {
+            None if cost.algorithm == Algorithm::Copy && script.depends_on_charset(unit) && !changes_type(unit) => {
                 " That depends on the character set, which no file names.".to_owned()
             }
             None => String::new(),

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use crate::ddl::model::Visibility;
 use crate::lint::unit::Verb;
 use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
-use crate::migration::is_versioned;
+use crate::migration::{is_versioned, names_its_version};
 use crate::sql::{Lexer, Token, TokenKind};
 
 pub(super) const RULE: Rule = Rule {
@@ -21,7 +21,7 @@ pub(super) const RULE: Rule = Rule {
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let mut told = HashSet::new();
     // A file of a history runs once, on the columns of that moment.
-    let in_history = script.context.among_others && is_versioned(script.path);
+    let in_history = || script.context.among_others && (is_versioned(script.path) || names_its_version(script.path));
     for unit in &script.units {
         let Some(dml) = unit.dml().filter(|dml| dml.verb == Verb::Insert) else { continue };
         let Some(next) = dml.next else { continue };
@@ -39,11 +39,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             // They are what they are at this place of the history.
             continue;
         }
-        if in_history && !script.migration.repeats(unit.offset) {
-            continue;
-        }
         let sources = ["VALUES", "VALUE", "SELECT", "WITH", "TABLE"];
         if !sources.iter().any(|word| next.is_word(unit.sql, word)) || script.is_new(unit, &dml.table) {
+            continue;
+        }
+        if in_history() && !script.migration.repeats(unit.offset) {
             continue;
         }
         // Once for a table is enough.

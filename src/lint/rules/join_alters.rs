@@ -5,9 +5,8 @@ use std::collections::{HashMap, HashSet};
 use super::foreign_key_on_existing_data::copies_for_the_check;
 use crate::ddl::ast::{AlterTable, Body, Ident, KeyType, Operation};
 use crate::lint::unit::Unit;
-use crate::lint::{By, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{By, Group, Place, Problem, Rule, Script, Severity, Sink};
 use crate::migration::Direction;
-use crate::sql::LineIndex;
 
 pub(super) const RULE: Rule = Rule {
     id: "join-alters",
@@ -37,11 +36,13 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     // The chain that a table's next rebuild belongs to.
     let mut open: HashMap<(Direction, String), usize> = HashMap::new();
     for unit in &script.units {
-        for table in unit.written() {
-            open.remove(&(unit.direction, table.qualified(unit.database.as_deref())));
+        if !open.is_empty() {
+            for table in unit.written() {
+                open.remove(&(unit.direction, table.qualified(unit.database.as_deref())));
+            }
         }
         let Body::AlterTable(alter) = &unit.ast.body else { continue };
-        if script.is_new(unit, &alter.table) || !script.cost(unit).is_some_and(super::Cost::is_rebuild) {
+        if !script.cost(unit).is_some_and(super::Cost::is_rebuild) {
             continue;
         }
         // One statement for several would still copy the table.
@@ -65,31 +66,29 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             joined: is_free(alter).then(|| Joined { sql: unit.sql.to_owned(), names }),
         });
     }
-    let mut lines = None;
-    for Chain { units, mut joined } in chains.into_iter().filter(|chain| chain.units.len() > 1) {
-        let lines = lines.get_or_insert_with(|| LineIndex::new(script.text));
-        let line = lines.line(units[0].offset);
-        for unit in &units[1..] {
-            let Some(wait) = script.wait(unit).filter(|_| !script.makes_way_for_a_key(unit)) else { continue };
+    for Chain { units, joined } in chains {
+        let again = units[1..].iter().find_map(|unit| {
             // What may fail on its rows says the same of a primary key that is made anew.
-            if script.makes_way_for_a_key(units[0]) && makes_key(script, unit) {
-                continue;
-            }
-            let table = unit.ast.objects.first().map(|table| unit.quoted(table)).unwrap_or_default();
-            sink.report(
-                unit.head(),
-                format!(
-                    "{table} is rebuilt again while every write of the cluster waits: the statement in line {line} already does \
-                     it. {}",
-                    wait
-                ),
-            )
-            .severity(wait.severity)
-            .about(Problem::Stall)
-            .help("Write one ALTER TABLE with the clauses of all.")
-            // It is to be copied once.
-            .instead(joined.take().map(|joined| format!("{};", joined.sql)));
-        }
+            let said =
+                script.makes_way_for_a_key(unit) || script.makes_way_for_a_key(units[0]) && makes_key(script, unit);
+            Some((unit, script.wait(unit).filter(|_| !said)?))
+        });
+        let Some((unit, wait)) = again else { continue };
+        let table = unit.ast.objects.first().map(|table| unit.quoted(table)).unwrap_or_default();
+        let others = units.iter().filter(|other| other.moment != unit.moment);
+        let worst = units.iter().filter_map(|unit| script.wait(unit)).max_by_key(|wait| wait.rank()).unwrap_or(wait);
+        sink.report(
+            unit.head(),
+            format!(
+                "{table} is rebuilt {} times, and each time every write of the cluster waits. {worst}",
+                units.len()
+            ),
+        )
+        .severity(worst.severity)
+        .about(Problem::Stall)
+        .also(others.map(|other| Place { span: other.head(), subject: other.whole(), table: Some(table.clone()) }))
+        .help("Write one ALTER TABLE with the clauses of all, and run it with `schema apply`.")
+        .instead(joined.map(|joined| format!("{};", joined.sql)));
     }
 }
 
@@ -175,13 +174,14 @@ mod tests {
     fn a_second_rebuild_is_joined_with_the_first_where_that_is_possible() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT)";
         let two = "ALTER TABLE t MODIFY a BIGINT;\nALTER TABLE t MODIFY b BIGINT;";
-        assert_eq!(rules(table, two), ["cluster-stall", "join-alters"]);
-        let instead = found(table, two)[1].instead.clone();
+        assert_eq!(rules(table, two), ["join-alters"]);
+        assert!(found(table, two)[0].message.ends_with("The same in line 1."));
+        let instead = found(table, two)[0].instead.clone();
         assert_eq!(instead.as_deref(), Some("ALTER TABLE t MODIFY a BIGINT, MODIFY b BIGINT;"));
         let four = format!("{two}\nALTER TABLE t ADD COLUMN c INT AS (id + 1) STORED;");
         let all = found(table, &four);
-        assert_eq!(all.iter().filter(|finding| finding.instead.is_some()).count(), 1, "one statement to copy");
-        assert!(all[1].instead.as_ref().unwrap().ends_with("MODIFY b BIGINT, ADD COLUMN c INT AS (id + 1) STORED;"));
+        assert_eq!((all.len(), all[0].also.len()), (1, 2), "one statement to copy");
+        assert!(all[0].instead.as_ref().unwrap().ends_with("MODIFY b BIGINT, ADD COLUMN c INT AS (id + 1) STORED;"));
         let same_column = "ALTER TABLE t MODIFY a BIGINT;\nALTER TABLE t MODIFY a VARCHAR(20);";
         assert_eq!(rules(table, same_column), ["cluster-stall"], "both lines in one finding");
         let key = "ALTER TABLE t DROP PRIMARY KEY;\nALTER TABLE t ADD PRIMARY KEY (a);";

@@ -2,7 +2,9 @@
 
 use crate::ddl::ast::{ColumnDef, Ident, ObjectName, Operation};
 use crate::ddl::model::{Column, ColumnDefault, same_name};
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
+use crate::ddl::{Algorithm, parse};
+use crate::lint::cost::cost;
+use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule {
     id: "lost-attribute",
@@ -14,34 +16,95 @@ pub(super) const RULE: Rule = Rule {
     check: Some(check),
 };
 
+/// A column that loses something.
+struct Redefined<'u> {
+    before: &'u Column,
+    after: &'u Column,
+    written: &'u ColumnDef,
+    lost: Vec<&'static str>,
+}
+
 fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
-        let Some((old, column)) = clause.operation.redefined() else { continue };
-        let Some((before, after)) = unit.before.as_ref().zip(unit.after.as_ref()) else { continue };
-        let (Some(before), Some(after)) = (before.column(&old.value), after.column(&column.name.value)) else {
-            continue;
-        };
-        // Who changes nothing else wants to be rid of it, and who drops the column later does not need it.
-        if before.data_type == after.data_type || is_dropped_later(script, unit, &alter.table, &column.name) {
+    for (unit, alter) in script.alters() {
+        let columns: Vec<Redefined<'_>> =
+            alter.operations().filter_map(|operation| redefined(script, unit, &alter.table, operation)).collect();
+        if columns.is_empty() {
             continue;
         }
-        let lost = lost(before, after, column);
-        let Some((last, others)) = lost.split_last() else { continue };
-        let named = if others.is_empty() { (*last).to_owned() } else { format!("{} and {last}", others.join(", ")) };
+        let table = unit.quoted(&alter.table);
+        let says = |column: &Redefined<'_>| format!("`{}` of {table} loses {}.", column.before.name, column.loss());
+        let Some((wait, instead)) = script.wait(unit).zip(cheap_with_not_null(unit, &columns)) else {
+            for column in &columns {
+                sink.report(unit.range(column.written.span), says(column)).column(&column.before.name).help(HELP);
+            }
+            continue;
+        };
+        let all = columns.iter().map(says).collect::<Vec<_>>().join(" ");
+        sink.report(
+            unit.range(columns[0].written.span),
+            format!("{all} For this the table is rebuilt while every write of the cluster waits. {wait}"),
+        )
+        .tells(Problem::Stall)
+        .help(HELP)
+        .instead(Some(instead));
+    }
+}
+
+const HELP: &str = "MODIFY and CHANGE keep only what they name. Write the whole definition.";
+
+fn redefined<'u>(
+    script: &Script<'_>,
+    unit: &'u Unit<'_>,
+    table: &ObjectName,
+    operation: &'u Operation,
+) -> Option<Redefined<'u>> {
+    let (old, written) = operation.redefined()?;
+    let (before, after) =
+        (unit.before.as_ref()?.column(&old.value)?, unit.after.as_ref()?.column(&written.name.value)?);
+    // Who changes nothing else wants to be rid of it, and who drops the column later does not need it.
+    let meant = before.data_type == after.data_type && same_name(&before.name, &after.name);
+    let lost = lost(before, after, written);
+    (!lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name)).then_some(Redefined {
+        before,
+        after,
+        written,
+        lost,
+    })
+}
+
+impl Redefined<'_> {
+    /// What is lost, and what follows from that.
+    fn loss(&self) -> String {
+        let named = match self.lost.split_last() {
+            Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+            _ => self.lost.concat(),
+        };
         let happens = match () {
-            () if lost.contains(&AUTO_INCREMENT) => "rows get no number any more",
-            () if lost.contains(&DEFAULT) && !after.nullable => "INSERTs that rely on it fail",
-            () if lost.contains(&DEFAULT) => "new rows have NULL instead",
-            () if lost.contains(&NOT_NULL) => "from then on it may be NULL",
+            () if self.lost.contains(&AUTO_INCREMENT) => "rows get no number any more",
+            () if self.lost.contains(&DEFAULT) && !self.after.nullable => "INSERTs that rely on it fail",
+            () if self.lost.contains(&DEFAULT) => "new rows have NULL instead",
+            () if self.lost.contains(&NOT_NULL) => "from then on it may be NULL",
             () => "changed rows keep their old time",
         };
-        sink.report(
-            unit.range(column.span),
-            format!("`{}` of {} loses {named}: {happens}.", old.value, unit.quoted(&alter.table)),
-        )
-        .column(&old.value)
-        .help("MODIFY and CHANGE keep only what they name. Write the whole definition.");
+        format!("{named}: {happens}")
     }
+}
+
+/// The statement with NOT NULL and DEFAULT written out, where it then changes the definition only.
+fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<String> {
+    let mut sql = unit.sql.to_owned();
+    for Redefined { before, written, lost, .. } in columns.iter().rev() {
+        let words = lost.iter().map(|lost| match (*lost, &before.default) {
+            (NOT_NULL, _) => Some(" NOT NULL".to_owned()),
+            (DEFAULT, ColumnDefault::Literal(value)) => Some(format!(" DEFAULT {value}")),
+            _ => None,
+        });
+        // These two end a definition.
+        let open = written.check.is_none() && written.references.is_none();
+        sql.insert_str(written.span.end as usize, &words.collect::<Option<String>>().filter(|_| open)?);
+    }
+    let cost = cost(&parse(&sql, unit.dialect), &sql, unit.known(), &unit.profile)?;
+    (cost.algorithm == Algorithm::Instant && unit.is_as_written()).then(|| format!("{sql};"))
 }
 
 /// RENAME and CHANGE take the name away as well, but not the column.
@@ -61,9 +124,10 @@ const NOT_NULL: &str = "NOT NULL";
 /// What the new definition does not mention, and the column has no more.
 fn lost(before: &Column, after: &Column, written: &ColumnDef) -> Vec<&'static str> {
     let has_default = |column: &Column| !matches!(column.default, ColumnDefault::None | ColumnDefault::Null);
+    let defaults_to_null = written.default.is_some() && after.default == ColumnDefault::Null;
     let all = [
         (AUTO_INCREMENT, before.auto_increment && !after.auto_increment),
-        (NOT_NULL, !before.nullable && after.nullable && written.nullable.is_none()),
+        (NOT_NULL, !before.nullable && after.nullable && written.nullable.is_none() && !defaults_to_null),
         (DEFAULT, has_default(before) && !has_default(after) && written.default.is_none() && !after.auto_increment),
         ("ON UPDATE", before.on_update_now && !after.on_update_now),
     ];
@@ -72,7 +136,7 @@ fn lost(before: &Column, after: &Column, written: &ColumnDef) -> Vec<&'static st
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::found;
+    use crate::lint::testing::{found, known_finds};
 
     #[test]
     fn what_modify_does_not_name_is_lost() {
@@ -89,6 +153,7 @@ mod tests {
             ("MODIFY b BIGINT; ALTER TABLE t CHANGE b e BIGINT", Some("NOT NULL: from then on it may be NULL")),
             ("MODIFY b BIGINT; ALTER TABLE t DROP COLUMN b", None),
             ("MODIFY b BIGINT NULL", None),
+            ("MODIFY b BIGINT DEFAULT NULL", None),
             ("MODIFY b INT", None),
             ("MODIFY a INT NOT NULL", None),
             ("MODIFY c BIGINT", None),
@@ -102,5 +167,12 @@ mod tests {
                 "{clause}"
             );
         }
+    }
+
+    #[test]
+    fn a_rebuild_for_a_forgotten_not_null_is_the_same_problem() {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10) NOT NULL DEFAULT 'x') CHARSET utf8mb4";
+        let found = known_finds(table, "ALTER TABLE t MODIFY a VARCHAR(20) AFTER id", "lost-attribute");
+        assert_eq!(found.instead.unwrap(), "ALTER TABLE t MODIFY a VARCHAR(20) NOT NULL DEFAULT 'x' AFTER id;");
     }
 }

@@ -47,6 +47,7 @@ fn created(script: &Script<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mu
     let other_key = !create.keys.is_empty() || create.columns.iter().any(|column| column.key.is_some());
     let what = what(other_key);
     sink.report(unit.head(), format!("{} has no primary key: {what}.", unit.quoted(&create.table)))
+        .about(Problem::NoKey)
         .help("Declare a PRIMARY KEY; for a table of pairs, over both columns.");
 }
 

@@ -1,8 +1,8 @@
 //! ADD COLUMN .. NOT NULL without a default.
 
-use crate::ddl::ast::{Operation, TypeName};
+use crate::ddl::ast::{AlterTable, Clause, ColumnDef, Operation, TypeName};
 use crate::lint::unit::quoted;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule {
     id: "not-null-without-default",
@@ -16,40 +16,77 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
-        let column = match &clause.operation {
-            Operation::AddColumn { column, .. } => column,
-            // No application knows it yet.
-            Operation::ModifyColumn { column, .. } if script.began_empty(unit, &alter.table, &column.name) => column,
-            Operation::ChangeColumn { old, column, .. } if script.began_empty(unit, &alter.table, old) => column,
-            _ => continue,
-        };
-        let filled = column.default.is_some()
-            || column.auto_increment
-            || column.generated.is_some()
-            || column.row_start
-            || column.row_end
-            || column.data_type.name == TypeName::Serial
-            || column.on_update.is_some() && column.data_type.name == TypeName::Timestamp;
-        // An application that has written the column before writes it still.
-        let again = script.column_before(unit, Deed::DropsColumn, &alter.table, &column.name.value)
+        let Some(column) = unknown_to_application(script, unit, alter, clause) else { continue };
+        let fails = fails_on_null(script, unit, alter, clause).map(|fails| format!(" {fails}"));
+        let message = format!(
+            "The running application does not know {} of {}, and its INSERTs fail without a value for it.{}",
+            quoted(&column.name),
+            unit.quoted(&alter.table),
+            fails.as_deref().unwrap_or_default()
+        );
+        let draft = sink
+            .report(unit.range(column.span), message)
+            .column(&column.name.value)
+            .help("Give it a DEFAULT, or let it be NULL until every application writes it.");
+        if fails.is_some() {
+            draft.tells(Problem::Stall).asks(script.ask(unit, Some(clause), "nulls"));
+        }
+    }
+}
+
+/// The column that needs a value after the clause, where the running application cannot know that.
+pub(super) fn unknown_to_application<'c>(
+    script: &Script<'_>,
+    unit: &Unit<'_>,
+    alter: &AlterTable,
+    clause: &'c Clause,
+) -> Option<&'c ColumnDef> {
+    let column = match &clause.operation {
+        Operation::AddColumn { column, .. } => column,
+        // No application knows it yet.
+        Operation::ModifyColumn { column, .. } if script.began_empty(unit, &alter.table, &column.name) => column,
+        Operation::ChangeColumn { old, column, .. } if script.began_empty(unit, &alter.table, old) => column,
+        _ => return None,
+    };
+    let filled = column.default.is_some()
+        || column.auto_increment
+        || column.generated.is_some()
+        || column.row_start
+        || column.row_end
+        || column.data_type.name == TypeName::Serial
+        || column.on_update.is_some() && column.data_type.name == TypeName::Timestamp;
+    // An application that has written the column before writes it still.
+    let again = || {
+        script.column_before(unit, Deed::DropsColumn, &alter.table, &column.name.value)
             || alter.operations().any(|other| match other {
                 Operation::DropColumn { name, .. } => name.value.eq_ignore_ascii_case(&column.name.value),
                 _ => false,
-            });
-        if column.nullable != Some(false) || filled || again {
-            continue;
-        }
-        sink.report(
-            unit.range(column.span),
-            format!(
-                "The running application does not know {} of {}, and its INSERTs fail without a value for it.",
-                quoted(&column.name),
-                unit.quoted(&alter.table)
-            ),
-        )
-        .column(&column.name.value)
-        .help("Give it a DEFAULT, or let it be NULL until every application writes it.");
+            })
+    };
+    (column.nullable == Some(false) && !filled && !again()).then_some(column)
+}
+
+/// What happens where the clause forbids a NULL that rows may have, in sentences.
+pub(super) fn fails_on_null(
+    script: &Script<'_>,
+    unit: &Unit<'_>,
+    alter: &AlterTable,
+    clause: &Clause,
+) -> Option<String> {
+    let (old, column) = clause.operation.redefined()?;
+    // Of a table that is not known `cluster-stall` says what would happen.
+    let was_nullable = unit.before.as_ref()?.column(&old.value)?.nullable;
+    if !was_nullable
+        || column.nullable != Some(false)
+        || column.auto_increment
+        || script.is_filled(unit, &alter.table, old)
+    {
+        return None;
     }
+    let wait = script.wait(unit).map_or(String::new(), |wait| {
+        format!(" To find out, the server rebuilds the table while every write of the cluster waits. {wait}")
+    });
+    Some(format!("The statement fails if `{}` of {} is NULL in a row.{wait}", old.value, unit.quoted(&alter.table)))
 }
 
 #[cfg(test)]
@@ -66,5 +103,13 @@ mod tests {
         assert!(says("ADD COLUMN a INT", "CHANGE a c INT NOT NULL"));
         assert!(!says("ADD COLUMN a INT", "MODIFY a INT NOT NULL DEFAULT 0"));
         assert!(!says("ADD COLUMN b INT", "MODIFY a INT NOT NULL"));
+    }
+
+    #[test]
+    fn a_new_column_that_forbids_null_is_one_finding() {
+        let sql = "ALTER TABLE t ADD COLUMN a INT; ALTER TABLE t MODIFY a INT NOT NULL";
+        let mut found = found("CREATE TABLE t (id INT PRIMARY KEY)", sql);
+        found.retain(|finding| !finding.note);
+        assert!(found.len() == 1 && found[0].message.contains("is NULL in a row"), "{found:#?}");
     }
 }

@@ -1,5 +1,6 @@
 //! MODIFY and CHANGE to NOT NULL.
 
+use super::not_null_without_default::{fails_on_null, unknown_to_application};
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule {
@@ -15,32 +16,16 @@ pub(super) const RULE: Rule = Rule {
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
         let Some((old, column)) = clause.operation.redefined() else { continue };
-        if column.nullable != Some(false) || column.auto_increment {
+        // `not-null-without-default` says both.
+        if unknown_to_application(script, unit, alter, clause).is_some() {
             continue;
         }
-        // Of a table that is not known `cluster-stall` says what would happen.
-        let was_nullable = unit.before.as_ref().and_then(|table| Some(table.column(&old.value)?.nullable));
-        if was_nullable != Some(true) {
-            continue;
-        }
-        if script.is_filled(unit, &alter.table, old) {
-            continue;
-        }
-        let table = unit.quoted(&alter.table);
-        let wait = script.wait(unit).map_or(String::new(), |wait| {
-            format!(" To find out, the server rebuilds the table while every write of the cluster waits. {wait}")
-        });
-        let question = script.ask(unit, Some(clause), "nulls");
-        sink.report(
-            unit.range(column.span),
-            format!("The statement fails if `{}` of {table} is NULL in a row.{wait}", old.value),
-        )
-        .tells(Problem::Stall)
-        .column(&old.value)
-        .help(
-            "Let every application write a value, fill the rows that have none in batches, and change the column last.",
-        )
-        .asks(question);
+        let Some(fails) = fails_on_null(script, unit, alter, clause) else { continue };
+        sink.report(unit.range(column.span), fails)
+            .tells(Problem::Stall)
+            .column(&old.value)
+            .help("Let every application write a value, fill the rows that have none in batches, and change the column last.")
+            .asks(script.ask(unit, Some(clause), "nulls"));
     }
 }
 

@@ -202,7 +202,10 @@ pub(super) fn options(words: Words<'_>, options: &[TableOption], found: &mut Vec
     for option in options {
         let here = words.within(option.span);
         if here.is(0, "TYPE") {
-            found.push(Refusal::syntax(option.span, format!("The engine is named by ENGINE={}.", option.value)));
+            found.push(Refusal::syntax(
+                option.span,
+                format!("MariaDB has no table option TYPE. Write ENGINE={}.", option.value),
+            ));
         }
     }
 }
