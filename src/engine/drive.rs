@@ -171,7 +171,7 @@ async fn journal(crew: &mut Crew<'_>, state: &State, action: &Action) -> Result<
 
 /// What another process needs to go on.
 pub(super) fn body(state: &State, rotation: &BTreeMap<String, FleetSaved>) -> Value {
-    json!({ "state": state, "rotation": rotation })
+    json!({ "state": state.record(), "rotation": rotation })
 }
 
 async fn lost(loss: Option<tokio::sync::watch::Receiver<Option<String>>>) -> String {
@@ -232,8 +232,9 @@ async fn act(crew: &mut Crew<'_>, state: &State, action: &Action, stop: &Stop) -
 /// Before the first node gets a statement, what clients have written since the changes of rows before it is brought up to date, and
 /// what its plan could not ask the rows is asked: of a roll once its triggers are there.
 async fn rows_in_the_way(crew: &mut Crew<'_>, state: &State) -> Option<Answer> {
-    let begins = state.goal == Goal::Forward && state.nodes.iter().all(|node| node.done == 0);
-    let waits = state.guards != Extent::Whole && crew.statements(state.pass).iter().any(|one| one.guards.is_some());
+    let begins = state.goal == Goal::Forward && state.all_hold(0);
+    let waits =
+        state.method.guards() != Extent::Whole && crew.statements(state.pass).iter().any(|one| one.guards.is_some());
     if !begins || waits {
         return None;
     }

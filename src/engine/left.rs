@@ -8,7 +8,7 @@ use super::journal_writer::FoundRun;
 use crate::balancer::FleetSaved;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
-use crate::run::State;
+use crate::run::{Record, RunPlan, State};
 
 /// What another process left.
 pub(super) struct Left {
@@ -33,7 +33,8 @@ impl Left {
         let plan: Plan = serde_json::from_value(found.run.plan.clone()).map_err(|error| broken("plan", error))?;
         let Some((_, _, body)) = &found.last else { return Ok(Self { plan, state: None, rotation: BTreeMap::new() }) };
         let state = body.get("state").cloned().unwrap_or(Value::Null);
-        let state: State = serde_json::from_value(state).map_err(|error| broken("state", error))?;
+        let record: Record = serde_json::from_value(state).map_err(|error| broken("state", error))?;
+        let state = record.state(&RunPlan::of(&plan));
         let mut rotation = BTreeMap::new();
         for (node, saved) in body.get("rotation").and_then(Value::as_object).into_iter().flatten() {
             let saved = serde_json::from_value(saved.clone()).map_err(|error| {

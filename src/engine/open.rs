@@ -13,7 +13,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::facts::TableName;
-use crate::run::{Life, OpenRun, State};
+use crate::run::{Life, OpenRun, Record};
 
 /// How often a heartbeat is looked at.
 const LOOK: Duration = Duration::from_millis(500);
@@ -203,7 +203,7 @@ fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
 fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
     match run.kind.as_str() {
         "apply" => {
-            let state: Option<State> = serde_json::from_value(body["state"].take()).ok();
+            let state: Option<Record> = serde_json::from_value(body["state"].take()).ok();
             let names = run.plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let nodes = names.zip(state.into_iter().flat_map(|state| state.nodes));
             nodes.filter(|(_, node)| !node.at_home()).map(|(name, _)| name.to_owned()).collect()

@@ -107,7 +107,7 @@ fn back(plan: &Plan, state: &State) -> Remaining {
     let copied = plan.passes.get(state.pass).is_some_and(|pass| pass.method.swaps());
     for (statement, holds) in held(plan, state, state.pass).into_iter().rev() {
         // What was sent to all nodes may be on any of them.
-        let everywhere = state.toi.sent || holds.len() == plan.nodes.len();
+        let everywhere = state.method.sent() || holds.len() == plan.nodes.len();
         if copied || (holds.is_empty() && !everywhere) {
             continue;
         }

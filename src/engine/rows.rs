@@ -63,7 +63,7 @@ impl Crew<'_> {
         }
         self.tell(Event::Settling { node: self.name(node), seconds: time.as_secs_f64() });
         let end = Instant::now() + time;
-        if state.window.is_there() {
+        if state.method.window().is_there() {
             sleep(time.saturating_sub(self.reporter.last_ddl)).await;
             // One node for each number of statements that nodes hold: all of them are home.
             let nodes: BTreeMap<usize, usize> =
@@ -81,7 +81,7 @@ impl Crew<'_> {
         let all = self.statements(state.pass).len();
         let others: Vec<usize> = (0..state.nodes.len()).filter(|number| *number != node).collect();
         let is_last = statement + 1 == all && others.iter().all(|other| state.nodes[*other].done == all);
-        if state.window.is_there() && state.goal == Goal::Forward && is_last {
+        if state.method.window().is_there() && state.goal == Goal::Forward && is_last {
             self.ask_rows(state.pass, others.into_iter().take(1));
         }
     }

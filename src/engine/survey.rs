@@ -49,22 +49,22 @@ impl Crew<'_> {
             sleep(POLL).await;
             looks = self.looks(&objects).await;
         }
-        let untouched = state.nodes.iter().all(|node| node.done == 0);
-        if (state.toi.sent || untouched) && differ(&looks) {
+        let untouched = state.all_hold(0);
+        if (state.method.sent() || untouched) && differ(&looks) {
             // A node that is slower than the others is none that has ignored the statement, or that differs from them.
             behind = self.behind().await;
             looks = self.looks(&objects).await;
         }
         // The plan has asked for the first pass; the others come later, to rows that nobody has asked.
-        let under_way = state.toi.sent || state.flight.is_some();
+        let under_way = state.method.sent() || state.flight.is_some();
         let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
         // Reading all rows may take long, and a node that has just been emptied is out meanwhile: they were asked before it left.
         let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
-        if state.window.is_there() && !emptied || begins {
+        if state.method.window().is_there() && !emptied || begins {
             self.hear_rows(state, &mut looks).await;
         }
         // A copy that has begun may have a hidden column there.
-        if begins && !state.copy.is_there() {
+        if begins && !state.method.copy().is_there() {
             self.hear_definitions(state.pass, &mut looks).await;
         }
         let setting = self.window_setting(state.pass);
@@ -75,7 +75,7 @@ impl Crew<'_> {
         for (node, it) in self.nodes.all.iter().zip(&mut seen) {
             it.remembered = self.roll.rotation.contains_key(&node.name);
         }
-        if state.copy.is_there() {
+        if state.method.copy().is_there() {
             for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
                 match self.swapped(state.pass, node).await {
                     Ok(swapped) => it.swapped = swapped,
@@ -83,7 +83,7 @@ impl Crew<'_> {
                 }
             }
         }
-        if state.guards.is_there() {
+        if state.method.guards().is_there() {
             for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
                 match self.guarded(node, state.pass).await {
                     Ok((guarded, shielded)) => (it.guarded, it.shielded) = (guarded, shielded),

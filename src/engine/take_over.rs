@@ -20,7 +20,7 @@ use crate::config::Settings;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::Plan;
 use crate::report::track::{Board, Leg, legs};
-use crate::run::{Answer, Ending, EventSink, Extent, Goal, Machine, RunPlan, Seen, State};
+use crate::run::{Answer, Ending, EventSink, Goal, Machine, RunPlan, Seen, State};
 
 /// Ends the run that stopped half-way, one way or the other. `None` when there is no run. `agreed` is the run that a person was asked about, where one was.
 ///
@@ -187,13 +187,13 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
     let mut nobody = Nobody;
     let mut crew = Crew::new(connector.clone(), fleet, plan, &mut nobody)?;
     found.run.id.clone_into(&mut crew.reporter.run);
-    let copy = if state.copy.is_there() {
+    let copy = if state.method.copy().is_there() {
         crew.copy_left(state.pass).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
         None
     };
     let guards = crew.guards_left(state.pass).await;
-    let seen = match crew.survey(&State { window: Extent::Nothing, guards: Extent::Nothing, ..state }).await {
+    let seen = match crew.survey(&State { method: state.method.unguarded(), ..state }).await {
         Answer::Survey { seen, .. } => seen,
         _ => Vec::new(),
     };

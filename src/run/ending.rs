@@ -92,9 +92,9 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {
     let home = state.nodes.iter().all(super::Node::at_home)
-        && !state.window.is_there()
-        && !state.guards.is_there()
-        && !state.copy.is_there()
+        && !state.method.window().is_there()
+        && !state.method.guards().is_there()
+        && !state.method.copy().is_there()
         && state.flight.is_none();
     let complete = match plan.passes.get(state.pass) {
         None => true,
@@ -143,7 +143,7 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
             left.push(format!("Node {name} has wsrep_desync=ON."));
         }
     }
-    let pass = plan.passes.get(state.pass).filter(|pass| pass.method == Method::Rows && state.toi.sent);
+    let pass = plan.passes.get(state.pass).filter(|pass| pass.method == Method::Rows && state.method.sent());
     if let Some(statement) = pass.and_then(|pass| pass.statements.first()) {
         let rest = match state.goal {
             Goal::Back => ", and these changes stay.",
@@ -154,19 +154,19 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
     if let Some(flight) = &state.flight {
         left.push(format!("A statement may still be running on node {}.", plan.nodes[flight.node]));
     }
-    if state.window.is_there() {
+    if state.method.window().is_there() {
         left.push(
             "slave_type_conversions is set on every node, and must stay so until all hold the same schema.".to_owned(),
         );
     }
-    if state.guards.is_there() {
+    if state.method.guards().is_there() {
         left.push(
             "Triggers named `galera_schema_guard_...` refuse values that fit only one of the two schemas. They must \
              stay until all nodes have the same schema. `schema resume` and `schema abort` remove them."
                 .to_owned(),
         );
     }
-    if state.copy.is_there() {
+    if state.method.copy().is_there() {
         left.push(
             "A copy was begun: its triggers, and its table or hidden column, may still be there. `schema resume` and `schema abort` \
              remove them."

@@ -1,16 +1,7 @@
 //! Whether what a survey saw allows the run to go on.
 
-use super::{Fault, FaultKind, Goal, RunPlan, Seen, State};
-use crate::plan::Method;
-
-/// Why a run may not go on, and whether waiting may help.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Problem {
-    /// What it is.
-    pub(super) fault: Fault,
-    /// A node may come back by itself.
-    pub(super) passing: bool,
-}
+use super::state::Problem;
+use super::{Action, Fault, FaultKind, Goal, RunPlan, Seen, State};
 
 fn problem(kind: FaultKind, passing: bool, text: String) -> Problem {
     Problem { fault: Fault::new(kind, text), passing }
@@ -124,15 +115,6 @@ fn stranger(name: &str, it: &Seen) -> Result<(), Problem> {
 /// Whether the pass takes nodes out of rotation.
 fn will_drain(plan: &RunPlan, state: &State) -> bool {
     let Some(pass) = plan.passes.get(state.pass) else { return false };
-    let wanting = super::decide::target(state.goal, pass)
-        .is_some_and(|target| state.nodes.iter().any(|node| node.done != target));
-    match pass.method {
-        Method::Rsu => wanting,
-        Method::Toi => wanting && super::decide::by_toi(state, pass).is_none(),
-        Method::NewColumn | Method::PtOsc | Method::Rows | Method::Refuse => false,
-    }
-}
-
-pub(super) fn unknown(text: String) -> Problem {
-    Problem { fault: Fault::new(FaultKind::Unknown, text), passing: false }
+    let mut method = state.method;
+    matches!(method.steps().next(state, pass), Some(Action::Shield { .. } | Action::Vet { .. } | Action::Drain { .. }))
 }

@@ -1,12 +1,12 @@
 //! (state, input) to (state, effects).
 
-use super::decide::{Next, back_over_what_left_no_trace, next, retreat};
+use super::decide::{Next, next};
 use super::ending::ending;
+use super::method_state::MethodState;
+use super::retreat::{back_over_what_left_no_trace, retreat};
 use super::state::Flight;
 use super::survey::absorb;
-use super::{
-    Action, Answer, Begun, Command, Direction, Effect, Extent, Fault, FaultKind, Goal, Input, Place, RunPlan, State,
-};
+use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind, Goal, Input, Place, RunPlan, State};
 
 /// How often a statement is begun on a node before the run gives up.
 const ATTEMPTS: u32 = 5;
@@ -122,6 +122,7 @@ impl Machine {
         self.untouched = !state.touched;
         state.touched |= action.changes();
         state.now.sound &= !action.changes();
+        state.method.steps().intend(action);
         match action {
             Action::Drain { node } => {
                 state.nodes[*node].place = Place::Leaving;
@@ -134,20 +135,7 @@ impl Machine {
                 state.nodes[*node].shielded &= *direction == Direction::Forward;
                 state.flight = Some(Flight { node: *node, statement: *statement, direction: *direction });
             }
-            Action::OpenWindow | Action::CloseWindow => state.window = Extent::Part,
-            Action::Guard | Action::Unguard => state.guards = Extent::Part,
-            Action::Toi { direction } => {
-                state.toi.sent = true;
-                state.toi.undoing = *direction == Direction::Back;
-                state.toi.unsure = true;
-                state.toi.cleared = false;
-            }
-            Action::ChangeRows => state.toi.sent = true,
-            Action::Copy => state.copy = Extent::Part,
-            Action::Swap => {
-                state.toi.sent = true;
-                state.toi.unsure = true;
-            }
+            Action::Toi { .. } => state.now.cleared = false,
             _ => {}
         }
     }
@@ -293,50 +281,33 @@ impl Machine {
             if let Action::Drain { node } = action {
                 state.nodes[*node].place = Place::Serving;
             }
-            if let Action::Copy = action {
-                state.copy = Extent::Nothing;
-            }
-            if let Action::Guard = action {
-                state.guards = Extent::Nothing;
+            if matches!(action, Action::Copy | Action::Guard) {
+                state.method = MethodState::new(self.plan.method(state.pass));
             }
         }
+        state.method.steps().failed(action, &fault, &self.plan.passes[state.pass]);
         match action {
             // The node may be on its way out or not: it is brought home either way. Some of the triggers may be there: they go before
             // the run ends.
-            Action::Drain { .. } | Action::Clear | Action::Vet { .. } | Action::Guard => state.stop_for(fault),
-            Action::OpenWindow => {
-                state.now.window_failed = true;
-                state.stop_for(fault);
+            Action::Drain { .. } | Action::Clear | Action::Vet { .. } | Action::Guard | Action::OpenWindow => {
+                state.stop_for(fault)
             }
             Action::Desync { node } => {
                 state.stop_for(fault);
                 state.nodes[*node].desynced = false;
             }
-            Action::Copy | Action::Swap => {
-                state.toi.sent = false;
-                state.toi.unsure = false;
+            Action::Copy | Action::Swap | Action::ChangeRows => {
                 state.stop_for(fault);
                 state.now.surveyed = false;
             }
             Action::Toi { direction: Direction::Back } if fault.kind == FaultKind::Refused => {
                 // It has changed nothing. Perhaps the nodes can go back one by one.
-                state.toi.expensive = true;
-                state.toi.undoing = false;
-                state.toi.unsure = false;
                 state.now.surveyed = false;
                 if state.goal == Goal::Back && retreat(&self.plan, state) == Goal::Stop {
                     state.stop_for(fault);
                 }
             }
-            // The transaction left nothing. Of a statement that runs in parts, earlier ones may be there.
-            Action::ChangeRows => {
-                state.toi.sent = self.plan.passes[state.pass].statements.iter().any(|statement| statement.divided);
-                state.stop_for(fault);
-                state.now.surveyed = false;
-            }
             Action::Toi { .. } => {
-                state.toi.error = Some(fault.text.clone());
-                state.toi.unsure = false;
                 state.blame(fault);
                 state.now.surveyed = false;
                 // Some nodes may hold it all the same: the survey finds out, and whether the way back is open.
@@ -357,6 +328,7 @@ impl Machine {
 
 /// An action is in force.
 fn done(state: &mut State, action: &Action) {
+    state.method.steps().done(action);
     match action {
         Action::Vet { node } => state.now.vetted = Some(*node),
         Action::Drain { node } => {
@@ -375,40 +347,14 @@ fn done(state: &mut State, action: &Action) {
             state.now.settling = None;
             state.now.surveyed = false;
         }
-        Action::CloseWindow => {
-            state.window = Extent::Nothing;
-            for node in &mut state.nodes {
-                node.conversions = None;
-            }
-        }
-        Action::OpenWindow => state.window = Extent::Whole,
-        Action::Guard => {
-            state.guards = Extent::Whole;
-            state.toi.cleared = false;
-        }
-        Action::Unguard => {
-            state.guards = Extent::Nothing;
-            state.nodes.iter_mut().for_each(|node| node.shielded = false);
-        }
+        Action::CloseWindow => state.nodes.iter_mut().for_each(|node| node.conversions = None),
+        Action::Guard => state.now.cleared = false,
+        Action::Unguard => state.nodes.iter_mut().for_each(|node| node.shielded = false),
         Action::Shield { node } => state.nodes[*node].shielded = true,
-        Action::Clear => state.toi.cleared = true,
-        Action::Toi { .. } | Action::Swap => {
-            state.toi.answered = true;
-            state.toi.unsure = false;
-            state.now.surveyed = false;
-            // The copy is the table now.
-            state.copy.doubt();
-        }
-        Action::Copy => {
-            state.copy = Extent::Whole;
-            // It took its time: the nodes are looked at, and what could hold the swap up, as before the first step.
-            state.toi.cleared = false;
-            state.now.surveyed = false;
-        }
-        Action::Tidy => {
-            state.copy = Extent::Nothing;
-            state.now.surveyed = false;
-        }
+        Action::Clear => state.now.cleared = true,
+        Action::Toi { .. } | Action::Swap | Action::Tidy => state.now.surveyed = false,
+        // It took long: the checks from before the first step are repeated before the swap.
+        Action::Copy => (state.now.cleared, state.now.surveyed) = (false, false),
         _ => {}
     }
 }

@@ -15,19 +15,24 @@ mod ending;
 mod event;
 mod judge;
 mod machine;
+mod method;
+mod method_state;
 mod open;
 mod plan;
+mod record;
+mod retreat;
 #[cfg(test)]
 mod simulation;
 mod state;
 mod survey;
-mod toi;
 
 pub use action::{Action, Answer, Begun, Command, Effect, Input, Seen};
 pub use direction::Direction;
 pub use ending::{Ending, Outcome};
 pub use event::{EVENT_VERSION, Event, EventSink, Seconds, Stamped};
 pub use machine::Machine;
+pub use method_state::Extent;
 pub use open::{Life, OpenRun, goes_on};
 pub use plan::RunPlan;
-pub use state::{Extent, Fault, FaultKind, Goal, Node, Place, State};
+pub use record::Record;
+pub use state::{Fault, FaultKind, Goal, Node, Place, State};

@@ -54,6 +54,11 @@ pub struct RunPlan {
 }
 
 impl RunPlan {
+    /// The method of a pass; `None` after the last one.
+    pub(super) fn method(&self, pass: usize) -> Option<Method> {
+        self.passes.get(pass).map(|pass| pass.method)
+    }
+
     /// Reads a plan.
     pub fn of(plan: &Plan) -> Self {
         let passes = plan

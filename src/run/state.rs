@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::RunPlan;
+use super::method_state::{MethodState, Toi};
+use super::plan::{RunPass, RunPlan};
 use crate::failure::ExitCode;
 
 /// Where a node stands as far as clients are concerned.
@@ -104,6 +105,21 @@ impl Fault {
     }
 }
 
+/// Why a run may not go on, and whether waiting may help.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Problem {
+    pub(super) fault: Fault,
+    /// A node may come back by itself.
+    pub(super) passing: bool,
+}
+
+impl Problem {
+    /// A person must look.
+    pub(super) fn unknown(text: impl Into<String>) -> Self {
+        Self { fault: Fault::new(FaultKind::Unknown, text), passing: false }
+    }
+}
+
 /// A statement that was sent in RSU and has not come to its end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flight {
@@ -115,34 +131,9 @@ pub struct Flight {
     pub direction: super::Direction,
 }
 
-/// The statement of a pass that goes to all nodes at once: by TOI, as the swap of a copied table, or as a change of rows.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Toi {
-    /// It was sent, or was about to be.
-    pub sent: bool,
-    /// What was sent last was its inverse.
-    #[serde(default)]
-    pub undoing: bool,
-    /// The server says that its inverse would do more to the table than TOI is for.
-    #[serde(default, rename = "dear")]
-    pub expensive: bool,
-    /// The server's error in answer to what was sent last, until a survey has seen what it left.
-    #[serde(rename = "toi_error")]
-    pub error: Option<String>,
-    /// The server's answer to it was not heard.
-    #[serde(default, rename = "toi_unsure")]
-    pub unsure: bool,
-    /// The server has answered that it is done, and no survey has looked since.
-    #[serde(skip)]
-    pub answered: bool,
-    /// The objects hold nothing that could hold it up.
-    #[serde(skip)]
-    pub cleared: bool,
-}
-
 /// Everything that a run knows and wants. It goes into the journal before each action that changes something.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub struct State<M = MethodState> {
     /// The pass, 0-based.
     pub pass: usize,
     /// What the run is after.
@@ -153,17 +144,9 @@ pub struct State {
     pub chain: Vec<Option<String>>,
     /// A statement was sent in RSU.
     pub flight: Option<Flight>,
-    /// What was sent to all nodes at once.
+    /// What only the method of the pass needs.
     #[serde(flatten)]
-    pub toi: Toi,
-    /// The conversion window.
-    pub window: Extent,
-    /// The triggers of the pass.
-    #[serde(default)]
-    pub guards: Extent,
-    /// The copy of the table, with the tool's triggers and tables. It is whole while its triggers keep it in step.
-    #[serde(default)]
-    pub copy: Extent,
+    pub method: M,
     /// Something was changed on the cluster since the run began.
     pub touched: bool,
     /// The first thing that went wrong.
@@ -171,43 +154,6 @@ pub struct State {
     /// What is only worth something to the process that found it out; another one looks again.
     #[serde(skip)]
     pub now: Now,
-}
-
-/// How much there is on the nodes of something that does not stay. The journal holds whether there is anything.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "bool", into = "bool")]
-pub enum Extent {
-    /// Nothing.
-    #[default]
-    Nothing,
-    /// Something, or it was about to be there.
-    Part,
-    /// All of it, on every node that needs it.
-    Whole,
-}
-
-impl Extent {
-    /// Whether there may be anything.
-    pub fn is_there(self) -> bool {
-        self != Self::Nothing
-    }
-
-    /// It may have changed since it was looked at.
-    pub(super) fn doubt(&mut self) {
-        *self = (*self).min(Self::Part);
-    }
-}
-
-impl From<bool> for Extent {
-    fn from(is_there: bool) -> Self {
-        if is_there { Self::Part } else { Self::Nothing }
-    }
-}
-
-impl From<Extent> for bool {
-    fn from(extent: Extent) -> Self {
-        extent.is_there()
-    }
 }
 
 /// What a process knows of its run beside the journal.
@@ -223,8 +169,8 @@ pub struct Now {
     pub waited: u64,
     /// How often an outcome was not known.
     pub unsure: u32,
-    /// The conversion window could not be opened again.
-    pub window_failed: bool,
+    /// No session holds the objects of the pass: a statement for all nodes would not wait.
+    pub cleared: bool,
     /// The node that the cluster was seen to be able to spare, since the last one left.
     pub vetted: Option<usize>,
     /// The node that has come back and has not settled.
@@ -254,10 +200,7 @@ impl State {
             nodes: vec![node; plan.nodes.len()],
             chain: Vec::new(),
             flight: None,
-            toi: Toi::default(),
-            window: Extent::Nothing,
-            guards: Extent::Nothing,
-            copy: Extent::Nothing,
+            method: MethodState::Toi(Toi::default()),
             touched: false,
             fault: None,
             now: Now::default(),
@@ -301,10 +244,10 @@ impl State {
     pub(super) fn enter(&mut self, plan: &RunPlan) {
         let statements = plan.passes.get(self.pass).map_or(0, |pass| pass.statements.len());
         self.chain = vec![None; statements + 1];
-        self.toi = Toi::default();
+        self.method = MethodState::new(plan.method(self.pass));
+        self.now.cleared = false;
         self.now.surveyed = false;
         self.now.attempts = 0;
-        self.copy.doubt();
         for node in &mut self.nodes {
             node.done = 0;
             node.compared = true;
@@ -334,6 +277,26 @@ impl State {
         self.nodes.iter().position(|node| !node.at_home())
     }
 
+    /// Whether every node holds so many statements of the pass.
+    pub fn all_hold(&self, statements: usize) -> bool {
+        self.nodes.iter().all(|node| node.done == statements)
+    }
+
+    /// How many statements of the pass the goal wants on every node; `None` when it wants nothing.
+    pub(super) fn target(&self, pass: &RunPass) -> Option<usize> {
+        match self.goal {
+            Goal::Forward => Some(pass.statements.len()),
+            Goal::Back => Some(0),
+            Goal::Stop => None,
+        }
+    }
+
+    /// The first node that does not hold what the goal wants.
+    pub(super) fn next_node(&self, pass: &RunPass) -> Option<usize> {
+        let target = self.target(pass)?;
+        self.nodes.iter().position(|node| node.done != target)
+    }
+
     /// Not all nodes hold the same statements of the pass.
     pub(super) fn mixed(&self) -> bool {
         self.nodes.windows(2).any(|pair| pair[0].done != pair[1].done)
@@ -342,36 +305,7 @@ impl State {
     /// Whether any node holds anything of this run, or may hold it.
     pub fn progress(&self) -> bool {
         // What was sent to all nodes, and not looked for since.
-        let unseen = self.toi.sent && self.chain.get(1).is_some_and(Option::is_none);
+        let unseen = self.method.sent() && self.chain.get(1).is_some_and(Option::is_none);
         self.pass > 0 || unseen || self.nodes.iter().any(|node| node.done > 0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn what_an_earlier_version_wrote_is_read_and_written_as_it_was() {
-        let record = json!({
-            "pass": 1,
-            "goal": "forward",
-            "nodes": [
-                { "place": "serving", "desynced": false, "done": 2, "compared": true, "conversions": "" },
-                { "place": "out", "desynced": true, "done": 1, "compared": true, "conversions": "ALL_LOSSY" },
-            ],
-            "chain": ["a", "b", null],
-            "flight": { "node": 1, "statement": 1, "direction": "forward" },
-            "sent": false, "undoing": true, "dear": false, "toi_error": null, "toi_unsure": true,
-            "window": true, "guards": false, "copy": true,
-            "touched": true,
-            "fault": { "kind": "interrupted", "text": "Stopped at your request." },
-        });
-        let state: State = serde_json::from_value(record.clone()).unwrap();
-        assert_eq!((state.window, state.guards, state.copy), (Extent::Part, Extent::Nothing, Extent::Part));
-        assert!(state.toi.undoing && state.toi.unsure);
-        assert_eq!(serde_json::to_value(&state).unwrap(), record);
     }
 }

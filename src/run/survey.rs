@@ -1,11 +1,9 @@
 //! What a survey teaches: observations win over what was remembered.
 
-use super::decide::{back_over_what_left_no_trace, retreat, target};
-use super::judge::{Problem, can_come_home, judge, room, unknown};
-use super::state::Flight;
-use super::toi::{answered, never_ran, place_toi};
-use super::{Direction, Extent, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
-use crate::plan::Method;
+use super::judge::{can_come_home, judge, room};
+use super::retreat::check_way_back;
+use super::state::{Flight, Problem};
+use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
 
 /// Takes a survey in. Afterwards the run goes on, looks again after a pause, or has a fault and another goal.
 pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
@@ -16,7 +14,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
         return;
     }
     places(state, seen);
-    windows(state, seen);
+    state.update(|method, state| method.observe(state, seen));
     let patience = u64::try_from(plan.patience.as_millis()).unwrap_or(u64::MAX);
     if let Some(flight) = &state.flight
         && let Some(what) = &seen[flight.node].busy
@@ -52,7 +50,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
 /// Whether the node that is out of rotation has what it is to have: it serves again before the others are waited for.
 fn home_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
     let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
-    let Some(target) = target(state.goal, pass) else { return false };
+    let Some(target) = state.target(pass) else { return false };
     state.flight.is_none()
         && judge(plan, state, Goal::Stop, seen).is_ok()
         && own_schema(plan, state, seen, None).is_ok()
@@ -109,21 +107,6 @@ fn places(state: &mut State, seen: &[Seen]) {
     }
 }
 
-/// A node that was restarted has the value of its configuration again, and triggers are where they are.
-fn windows(state: &mut State, seen: &[Seen]) {
-    if seen.iter().any(|it| it.unreachable.is_none() && !it.windowed) {
-        state.window.doubt();
-    }
-    // Another process may have made them, and a person may have removed one.
-    if state.guards.is_there() {
-        let all = seen.iter().all(|it| it.unreachable.is_some() || it.guarded);
-        state.guards = if all { Extent::Whole } else { Extent::Part };
-    }
-    for (node, it) in state.nodes.iter_mut().zip(seen).filter(|(_, it)| it.unreachable.is_none()) {
-        node.shielded = it.shielded;
-    }
-}
-
 /// Which statements the nodes hold.
 fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Problem> {
     let Some(pass) = plan.passes.get(state.pass) else { return Ok(()) };
@@ -150,12 +133,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
             }
         }
     }
-    if pass.window && !state.window.is_there() {
-        for (node, it) in state.nodes.iter_mut().zip(seen) {
-            node.conversions.clone_from(&it.conversions);
-        }
-    }
-    if state.chain[0].is_none() && state.nodes.iter().all(|node| node.done == 0) {
+    if state.chain[0].is_none() && state.all_hold(0) {
         if let Some(other) = read.iter().position(|schema| *schema != read[0]) {
             return Err(Problem {
                 fault: Fault::new(
@@ -171,28 +149,15 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
         }
         state.chain[0] = Some(read[0].clone());
     }
-    if pass.method == Method::Toi {
-        place_toi(plan, state, &read)?;
-    }
-    if pass.method.swaps() {
-        after_copy(state, seen, &read)?;
-    }
+    state.update(|method, state| method.read(state, pass, seen, &read))?;
     someone_else_changed(state, &read, flown.as_ref().map(|flight| flight.node));
     // The node whose statement has just ended comes first: what it holds is new to the others.
     let first = flown.as_ref().map(|flight| flight.node);
     for number in first.into_iter().chain((0..read.len()).filter(|number| Some(*number) != first)) {
         place_in_chain(plan, state, number, &read[number], flown.as_ref())?;
     }
-    if pass.method == Method::Toi {
-        answered(plan, state)?;
-    }
-    if state.goal == Goal::Back {
-        back_over_what_left_no_trace(plan, state);
-        if retreat(plan, state) == Goal::Stop {
-            return Err(Problem { fault: Fault::new(FaultKind::Failed, no_way_back(plan, state)), passing: false });
-        }
-    }
-    Ok(())
+    state.update(|method, state| method.counted(state, pass))?;
+    check_way_back(plan, state)
 }
 
 /// The run stops and not every node can be asked: only the node that it has out of rotation matters.
@@ -202,55 +167,6 @@ fn own_schema(plan: &RunPlan, state: &mut State, seen: &[Seen], flown: Option<&F
         Some(schema) => place_in_chain(plan, state, node, schema, flown),
         None => Ok(()),
     }
-}
-
-fn no_way_back(plan: &RunPlan, state: &State) -> String {
-    let statements = plan.passes.get(state.pass).map_or(&[][..], |pass| &pass.statements);
-    if statements.iter().all(|statement| statement.invertible) {
-        "The change cannot be undone node by node: rows would be lost while nodes have different schemas. `schema \
-         resume` finishes it."
-            .to_owned()
-    } else {
-        "The change cannot be undone: the plan has no inverse for it. `schema resume` finishes it.".to_owned()
-    }
-}
-
-/// A swap is one statement: the old table or column shows on every node that it has happened, whatever was answered.
-fn after_copy(state: &mut State, seen: &[Seen], read: &[String]) -> Result<(), Problem> {
-    let swapped = seen.iter().filter(|it| it.swapped).count();
-    if swapped == seen.len() {
-        if read.iter().any(|schema| *schema != read[0]) {
-            return Err(unknown("After the swap the nodes have different definitions of the table.".to_owned()));
-        }
-        state.chain[1] = Some(read[0].clone());
-        state.toi.sent = true;
-        state.toi.unsure = false;
-        // The copy is the table now.
-        state.copy.doubt();
-        for node in &mut state.nodes {
-            node.done = 1;
-        }
-        return Ok(());
-    }
-    if swapped > 0 {
-        let fault =
-            Fault::new(FaultKind::Unknown, "Some nodes have swapped the tables or columns, and others have not.");
-        return Err(Problem { fault, passing: true });
-    }
-    if state.nodes.iter().all(|node| node.done == 1) {
-        return Ok(());
-    }
-    if state.toi.sent && !state.toi.unsure {
-        return Err(unknown("The swap of the tables was reported as done, but no node shows it.".to_owned()));
-    }
-    if state.toi.sent {
-        never_ran(state);
-    }
-    if state.copy == Extent::Whole && read.iter().any(|schema| state.chain[0].as_ref() != Some(schema)) {
-        let text = "Somebody changed the table while it was copied. The copy would undo that, so it is dropped.";
-        return Err(Problem { fault: Fault::new(FaultKind::Failed, text), passing: false });
-    }
-    Ok(())
 }
 
 /// Somebody else's DDL has reached every node while they hold different statements of this pass: the nodes that hold as
@@ -320,7 +236,7 @@ fn place_in_chain(
         state.chain[done] = Some(schema.to_owned());
         return Ok(());
     }
-    Err(unknown(format!("The schema on node {} is neither the old nor the new one.", plan.nodes[number])))
+    Err(Problem::unknown(format!("The schema on node {} is neither the old nor the new one.", plan.nodes[number])))
 }
 
 #[cfg(test)]
@@ -328,7 +244,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::plan::Method;
     use crate::run::plan::{RunPass, RunStatement};
+    use crate::run::retreat::{back_over_what_left_no_trace, retreat};
 
     /// One statement on one node.
     fn plan(repeatable: bool, patience: Duration) -> RunPlan {

@@ -6,7 +6,7 @@ use super::Story;
 use crate::plan::{Method, Plan, seconds};
 use crate::report::run::{headline, next_step};
 use crate::report::track::{Note, Stage, stage_of};
-use crate::run::{Outcome, Place, State, goes_on};
+use crate::run::{Outcome, Place, Record, goes_on};
 use crate::upgrade::Entry;
 
 /// How the run ended, for a person.
@@ -129,7 +129,7 @@ pub fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: &[Strin
     let mut notes: Vec<Note> = Vec::new();
     let mut at_last = vec![Stage::Serving; nodes.len()];
     for (at, step, body) in steps {
-        let now: Vec<Stage> = if let Ok(state) = serde_json::from_value::<State>(body["state"].clone()) {
+        let now: Vec<Stage> = if let Ok(state) = serde_json::from_value::<Record>(body["state"].clone()) {
             (0..nodes.len()).map(|node| stage_in(&state, node, step)).collect()
         } else if let Some(Entry::Intent { node, step }) =
             body["record"].as_array().and_then(|record| serde_json::from_value(record.last()?.clone()).ok())
@@ -152,7 +152,7 @@ pub fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: &[Strin
 }
 
 /// What a node is at when a step is about to be done.
-fn stage_in(state: &State, node: usize, step: &str) -> Stage {
+fn stage_in(state: &Record, node: usize, step: &str) -> Stage {
     let Some(seen) = state.nodes.get(node) else { return Stage::Serving };
     let flies = state.flight.as_ref().is_some_and(|flight| flight.node == node);
     match seen.place {

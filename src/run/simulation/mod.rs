@@ -506,8 +506,9 @@ enum Exit {
     Died,
 }
 
-fn journalled(state: &State) -> State {
-    serde_json::from_str(&serde_json::to_string(state).unwrap()).unwrap()
+fn journalled(machine: &Machine) -> State {
+    let written = serde_json::to_string(&machine.state().record()).unwrap();
+    serde_json::from_str::<super::Record>(&written).unwrap().state(machine.plan())
 }
 
 /// One process: until the run ends or the process dies.
@@ -522,12 +523,12 @@ fn process(
     let mut killed = false;
     for _ in 0..10_000 {
         let Some(Effect::Do(command)) = effects.first().cloned() else {
-            *journal = journalled(machine.state());
+            *journal = journalled(machine);
             let Some(Effect::End(ending)) = effects.pop() else { panic!("neither an action nor an end: {effects:?}") };
             return Exit::Ended(ending);
         };
         if command.action.changes() {
-            *journal = journalled(machine.state());
+            *journal = journalled(machine);
         }
         assert!(!(killed && command.action == Action::Survey), "a kill is given time");
         killed = matches!(command.action, Action::Kill { .. });

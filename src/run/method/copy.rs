@@ -1,0 +1,77 @@
+//! A copy of a table or of columns: fill it, swap it in on all nodes at once, remove what is left.
+
+use super::{Steps, once_cleared};
+use crate::plan::Method;
+use crate::run::method_state::{Copying, Reply};
+use crate::run::plan::RunPass;
+use crate::run::state::Problem;
+use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
+
+impl Steps for Copying {
+    fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
+        let (due, whole) = (state.goal == Goal::Forward && self.swap.is_none(), self.copy == Extent::Whole);
+        // A whole copy is kept, also when a session is in the way of the swap. So is a column that is being filled.
+        let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused);
+        let waits = state.goal == Goal::Forward || state.goal == Goal::Stop && refused;
+        if self.copy.is_there() && !(whole && waits || due && pass.method == Method::NewColumn) {
+            return Some(Action::Tidy);
+        }
+        due.then(|| once_cleared(state, if whole { Action::Swap } else { Action::Copy }))
+    }
+
+    fn intend(&mut self, action: &Action) {
+        match action {
+            Action::Copy => self.copy = Extent::Part,
+            Action::Swap => self.swap = Some(Reply::Unheard),
+            _ => {}
+        }
+    }
+
+    fn done(&mut self, action: &Action) {
+        match action {
+            Action::Copy => self.copy = Extent::Whole,
+            Action::Swap => {
+                self.swap = Some(Reply::Done);
+                // The copy is the table now.
+                self.copy.doubt();
+            }
+            Action::Tidy => self.copy = Extent::Nothing,
+            _ => {}
+        }
+    }
+
+    fn failed(&mut self, action: &Action, _: &Fault, _: &RunPass) {
+        if *action == Action::Swap {
+            self.swap = None;
+        }
+    }
+
+    /// The old table or column shows on every node that the swap has happened, whatever the reply was.
+    fn read(&mut self, state: &mut State, _: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
+        if seen.iter().all(|it| it.swapped) {
+            if schemas.iter().any(|schema| *schema != schemas[0]) {
+                return Err(Problem::unknown("After the swap the nodes have different definitions of the table."));
+            }
+            state.chain[1] = Some(schemas[0].clone());
+            state.nodes.iter_mut().for_each(|node| node.done = 1);
+            self.done(&Action::Swap);
+        } else if seen.iter().any(|it| it.swapped) {
+            let problem = Problem::unknown("Some nodes have swapped the tables or columns, and others have not.");
+            return Err(Problem { passing: true, ..problem });
+        }
+        if state.all_hold(1) {
+            return Ok(());
+        }
+        if self.swap == Some(Reply::Done) {
+            return Err(Problem::unknown("The swap of the tables was reported as done, but no node shows it."));
+        }
+        if self.swap.take().is_some() {
+            state.now.cleared = false;
+        }
+        if self.copy == Extent::Whole && schemas.iter().any(|schema| state.chain[0].as_ref() != Some(schema)) {
+            let text = "Somebody changed the table while it was copied. The copy would undo that, so it is dropped.";
+            return Err(Problem { fault: Fault::new(FaultKind::Failed, text), passing: false });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! The steps of each method, one file each. `engine/method` has the files that carry them out.
+
+mod copy;
+mod rows;
+mod rsu;
+mod toi;
+
+pub(super) use rsu::lacks_shield;
+
+use super::method_state::MethodState;
+use super::plan::RunPass;
+use super::state::Problem;
+use super::{Action, Fault, Seen, State};
+
+/// What a method decides, and what it learns from its own actions. It ignores all other actions.
+pub(super) trait Steps {
+    /// An action that must come first, also while a node is out of rotation.
+    fn urgent(&self, _state: &State, _pass: &RunPass) -> Option<Action> {
+        None
+    }
+
+    /// The next action while every node is in rotation; `None` when the method has nothing more to do.
+    fn next(&self, state: &State, pass: &RunPass) -> Option<Action>;
+
+    /// Assumes the worst that an action can leave.
+    fn intend(&mut self, action: &Action);
+
+    /// The action has succeeded.
+    fn done(&mut self, _action: &Action) {}
+
+    /// The action has failed, and may have done a part of its work.
+    fn failed(&mut self, action: &Action, fault: &Fault, pass: &RunPass);
+
+    /// Learns from any survey, also one that did not reach every node.
+    fn observe(&mut self, _state: &mut State, _seen: &[Seen]) {}
+
+    /// Learns from the schemas of all nodes, before the statements of each node are counted.
+    fn read(
+        &mut self,
+        _state: &mut State,
+        _pass: &RunPass,
+        _seen: &[Seen],
+        _schemas: &[String],
+    ) -> Result<(), Problem> {
+        Ok(())
+    }
+
+    /// The same, after they are counted.
+    fn counted(&mut self, _state: &mut State, _pass: &RunPass) -> Result<(), Problem> {
+        Ok(())
+    }
+}
+
+impl MethodState {
+    pub(super) fn steps(&mut self) -> &mut dyn Steps {
+        match self {
+            Self::Toi(toi) => toi,
+            Self::Rsu(rsu) => rsu,
+            Self::Copy(copying) => copying,
+            Self::Rows(rows) => rows,
+        }
+    }
+}
+
+impl State {
+    /// Lets the method change its own state and the rest.
+    pub(super) fn update<R>(&mut self, change: impl FnOnce(&mut dyn Steps, &mut Self) -> R) -> R {
+        let mut method = self.method;
+        let result = change(method.steps(), self);
+        self.method = method;
+        result
+    }
+}
+
+/// Takes the next node out of rotation that does not hold what the goal wants.
+fn take_next_node(state: &State, pass: &RunPass) -> Option<Action> {
+    let node = state.next_node(pass)?;
+    Some(if state.now.vetted == Some(node) { Action::Drain { node } } else { Action::Vet { node } })
+}
+
+/// An action that reaches all nodes waits for every session that holds its table, so these must be gone first.
+fn once_cleared(state: &State, action: Action) -> Action {
+    if state.now.cleared { action } else { Action::Clear }
+}

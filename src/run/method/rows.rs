@@ -1,0 +1,23 @@
+//! Row changes: one action that can be repeated, and that has no way back.
+
+use super::Steps;
+use crate::run::method_state::Rows;
+use crate::run::plan::RunPass;
+use crate::run::{Action, Fault, Goal, State};
+
+impl Steps for Rows {
+    fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
+        (state.goal == Goal::Forward && state.next_node(pass).is_some()).then_some(Action::ChangeRows)
+    }
+
+    fn intend(&mut self, action: &Action) {
+        self.begun |= *action == Action::ChangeRows;
+    }
+
+    fn failed(&mut self, action: &Action, _: &Fault, pass: &RunPass) {
+        if *action == Action::ChangeRows {
+            // The transaction left nothing, but earlier parts of a divided statement stay.
+            self.begun = pass.statements.iter().any(|statement| statement.divided);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! RSU: one node after the other. The conversion window and the guards are there from before the first node differs until after
+//! the last one does.
+
+use super::{Steps, once_cleared, take_next_node};
+use crate::run::method_state::Rsu;
+use crate::run::plan::RunPass;
+use crate::run::state::Problem;
+use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
+
+impl Steps for Rsu {
+    fn urgent(&self, state: &State, pass: &RunPass) -> Option<Action> {
+        let (stops, flying) = (state.goal == Goal::Stop, state.flight.is_some());
+        let differ = state.mixed() || state.next_node(pass).is_some();
+        // A node that has lost the window, by a restart, gets it back before anything else happens.
+        let given_up = stops && (self.window_failed || !self.window.is_there());
+        if pass.window && self.window != Extent::Whole && !given_up && (differ || flying) {
+            return Some(Action::OpenWindow);
+        }
+        // A node that works on a statement in RSU applies nothing, no trigger either.
+        let due = pass.guards && self.guards != Extent::Whole && !stops && !flying && differ;
+        due.then(|| once_cleared(state, Action::Guard))
+    }
+
+    fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
+        let clean_up =
+            self.window.is_there().then_some(Action::CloseWindow).or(self.guards.is_there().then_some(Action::Unguard));
+        if state.goal == Goal::Stop {
+            // Where a schema is not understood, rows may still need both.
+            let understood = state.fault.as_ref().is_none_or(|fault| fault.kind != FaultKind::Unknown);
+            return clean_up.filter(|_| understood && (state.all_hold(0) || state.all_hold(pass.statements.len())));
+        }
+        let bare = (0..state.nodes.len()).find(|node| lacks_shield(state, pass, *node));
+        bare.map(|node| Action::Shield { node }).or_else(|| take_next_node(state, pass)).or(clean_up)
+    }
+
+    fn intend(&mut self, action: &Action) {
+        match action {
+            Action::OpenWindow | Action::CloseWindow => self.window = Extent::Part,
+            Action::Guard | Action::Unguard => self.guards = Extent::Part,
+            _ => {}
+        }
+    }
+
+    fn done(&mut self, action: &Action) {
+        match action {
+            Action::OpenWindow => self.window = Extent::Whole,
+            Action::CloseWindow => self.window = Extent::Nothing,
+            Action::Guard => self.guards = Extent::Whole,
+            Action::Unguard => self.guards = Extent::Nothing,
+            _ => {}
+        }
+    }
+
+    fn failed(&mut self, action: &Action, _: &Fault, _: &RunPass) {
+        self.window_failed |= *action == Action::OpenWindow;
+    }
+
+    fn observe(&mut self, state: &mut State, seen: &[Seen]) {
+        // A node that was restarted has the value of its configuration again.
+        if seen.iter().any(|it| it.unreachable.is_none() && !it.windowed) {
+            self.window.doubt();
+        }
+        // Another process may have made the triggers, and a person may have removed one.
+        if self.guards.is_there() {
+            let all = seen.iter().all(|it| it.unreachable.is_some() || it.guarded);
+            self.guards = if all { Extent::Whole } else { Extent::Part };
+        }
+        for (node, it) in state.nodes.iter_mut().zip(seen).filter(|(_, it)| it.unreachable.is_none()) {
+            node.shielded = it.shielded;
+        }
+    }
+
+    fn read(&mut self, state: &mut State, pass: &RunPass, seen: &[Seen], _: &[String]) -> Result<(), Problem> {
+        if pass.window && !self.window.is_there() {
+            for (node, it) in state.nodes.iter_mut().zip(seen) {
+                node.conversions.clone_from(&it.conversions);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Clients of a node that holds more than others could write what these have no place for.
+pub(in crate::run) fn lacks_shield(state: &State, pass: &RunPass, node: usize) -> bool {
+    let it = &state.nodes[node];
+    pass.shields && !it.shielded && state.nodes.iter().any(|other| other.done < it.done)
+}

@@ -1,0 +1,141 @@
+//! What each method remembers of its pass. The files in `method` say what follows from it.
+
+use serde::{Deserialize, Serialize};
+
+use super::Direction;
+use crate::plan::Method;
+
+/// The state of the one method that a pass has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MethodState {
+    /// One statement for all nodes at once.
+    Toi(Toi),
+    /// Node by node.
+    Rsu(Rsu),
+    /// A copy of a table or of columns, and a swap.
+    Copy(Copying),
+    /// Row changes.
+    Rows(Rows),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Toi {
+    /// What was sent last, or was about to be: the statement or its inverse.
+    pub(super) sent: Option<Direction>,
+    /// The server's reply to it, until a survey has seen its effect.
+    pub(super) reply: Option<Reply>,
+    /// The server has refused the inverse as too expensive for TOI.
+    pub(super) expensive: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rsu {
+    /// The conversion window.
+    pub(super) window: Extent,
+    /// The window could not be opened again. Only this process knows it.
+    pub(super) window_failed: bool,
+    /// The triggers that all nodes get.
+    pub(super) guards: Extent,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Copying {
+    /// The copy with its triggers. It is whole while they keep it in step.
+    pub(super) copy: Extent,
+    /// The reply to the swap; `None` before it is sent, and after it has failed.
+    pub(super) swap: Option<Reply>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rows {
+    /// Some rows may have changed.
+    pub(super) begun: bool,
+}
+
+/// What a server said to a statement for all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    Unheard,
+    Done,
+    Failed,
+}
+
+impl MethodState {
+    /// The state before a pass begins.
+    pub(super) fn new(method: Option<Method>) -> Self {
+        match method {
+            Some(Method::Rsu) => Self::Rsu(Rsu::default()),
+            Some(Method::NewColumn | Method::PtOsc) => Self::Copy(Copying::default()),
+            Some(Method::Rows) => Self::Rows(Rows::default()),
+            Some(Method::Toi | Method::Refuse) | None => Self::Toi(Toi::default()),
+        }
+    }
+
+    /// Whether something was sent that reaches all nodes by replication.
+    pub fn sent(self) -> bool {
+        match self {
+            Self::Toi(toi) => toi.sent.is_some(),
+            Self::Rsu(_) => false,
+            Self::Copy(copying) => copying.swap.is_some(),
+            Self::Rows(rows) => rows.begun,
+        }
+    }
+
+    /// The conversion window of a roll.
+    pub fn window(self) -> Extent {
+        if let Self::Rsu(rsu) = self { rsu.window } else { Extent::Nothing }
+    }
+
+    /// The triggers of a roll.
+    pub fn guards(self) -> Extent {
+        if let Self::Rsu(rsu) = self { rsu.guards } else { Extent::Nothing }
+    }
+
+    /// The copy of a table or of columns.
+    pub fn copy(self) -> Extent {
+        if let Self::Copy(copying) = self { copying.copy } else { Extent::Nothing }
+    }
+
+    /// The same without a window and guards, so that a survey does not look for them.
+    #[must_use]
+    pub fn unguarded(self) -> Self {
+        if let Self::Rsu(_) = self { Self::Rsu(Rsu::default()) } else { self }
+    }
+}
+
+/// How much there is on the nodes of something that does not stay. The journal holds whether there is anything.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "bool", into = "bool")]
+pub enum Extent {
+    /// Nothing.
+    #[default]
+    Nothing,
+    /// Something, or it was about to be there.
+    Part,
+    /// All of it, on every node that needs it.
+    Whole,
+}
+
+impl Extent {
+    /// Whether there may be anything.
+    pub fn is_there(self) -> bool {
+        self != Self::Nothing
+    }
+
+    /// It may have changed since it was looked at.
+    pub(super) fn doubt(&mut self) {
+        *self = (*self).min(Self::Part);
+    }
+}
+
+impl From<bool> for Extent {
+    fn from(is_there: bool) -> Self {
+        if is_there { Self::Part } else { Self::Nothing }
+    }
+}
+
+impl From<Extent> for bool {
+    fn from(extent: Extent) -> Self {
+        extent.is_there()
+    }
+}
