@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
 use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::Unseen;
-use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, TableText};
+use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, is_sequence};
 
 /// Objects asked for in one round trip. The server goes on with the next one while the answer to the last one is on its
 /// way, so a second connection to the same node gains nothing on a machine that has other nodes to run.
@@ -229,13 +229,9 @@ fn shown(object: &Object, rows: &Rows) -> Object {
         return object.clone();
     }
     let text: String = rows.first().and_then(|row| row.get(1).ok()).unwrap_or_default();
-    let is_sequence = || {
-        text.contains(" SEQUENCE=1")
-            && TableText::parse(&text).is_some_and(|table| table.options.iter().any(|(name, _)| name == "SEQUENCE"))
-    };
     let kind = if rows.has_column("View") {
         ObjectKind::View
-    } else if is_sequence() {
+    } else if is_sequence(&text) {
         ObjectKind::Sequence
     } else {
         ObjectKind::Table

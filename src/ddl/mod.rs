@@ -19,7 +19,7 @@ mod split;
 pub use alike::{Alike, OwnValues, own_values, reads_fraction};
 pub use append::append_members;
 pub use classify::{FORMAT_AS_BEFORE, Judgement, Moves, in_this_way, judge, without_effect};
-pub use compat::{Guard, Preparation, Rolling, WayBack, Window, preparation, rolling, way_back};
+pub use compat::{Guard, Preparation, Rolling, WayBack, Window, preparation, repair_table, rolling, way_back};
 pub use judgement::{Algorithm, Compatibility, Condition, Flow, Lock, Reason, Refusal, Verdict};
 pub use kept::{Kept, Label, Term, foreign_keys_again, keep_column, keep_table, kept_name, moment, purged, restored};
 pub use knowledge::gives_one_value;

@@ -13,4 +13,4 @@ mod table;
 pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
 pub use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, Scope};
-pub use table::TableText;
+pub use table::is_sequence;

@@ -1,7 +1,7 @@
 //! The DDL that brings one node's object to the form of the others.
 
 use super::definition::{Definition, Object, ObjectKind};
-use super::table::TableText;
+use crate::ddl::repair_table;
 use crate::sql::quote_name;
 
 /// Statements, in order, for a node that has `have` where the others have `want`. A line that begins with `--` is
@@ -53,7 +53,7 @@ fn form(object: &Object, have: Option<&str>, want: &str) -> Vec<String> {
             let want = want.replacen("CREATE", "ALTER", 1);
             vec![want.rsplit_once(" ENGINE=").map_or(want.as_str(), |(head, _)| head).to_owned()]
         }
-        (ObjectKind::Table, Some(have)) => alter(object, have, want).unwrap_or_else(|| {
+        (ObjectKind::Table, Some(have)) => repair_table(have, want).unwrap_or_else(|| {
             vec![format!("-- No single statement repairs it; the other nodes have: {}", one_line(want))]
         }),
         // Some node runs it already; created as it stands, it would run twice.
@@ -98,129 +98,6 @@ fn grants(have: Option<&str>, want: &str) -> Vec<String> {
         }
     }
     statements
-}
-
-/// The ALTER TABLE statements that turn one definition into another; `None` when one of them was not understood.
-fn alter(object: &Object, have: &str, want: &str) -> Option<Vec<String>> {
-    let (have, want) = (TableText::parse(have)?, TableText::parse(want)?);
-    let (drops, adds) = keys(&have.keys, &want.keys)?;
-    // A foreign key cannot be dropped and created again under its name in one statement.
-    let (first, drops): (Vec<String>, Vec<String>) =
-        drops.into_iter().partition(|name| name.starts_with("FOREIGN KEY") && adds.iter().any(|(add, _)| add == name));
-    let mut clauses: Vec<String> = drops.iter().map(|name| format!("DROP {name}")).collect();
-    clauses.extend(columns(&have.columns, &want.columns));
-    clauses.extend(adds.iter().map(|(_, text)| format!("ADD {text}")));
-    clauses.extend(options(&have.options, &want.options)?);
-    let head = format!("ALTER TABLE {}", object.quoted());
-    let mut statements: Vec<String> = first.iter().map(|name| format!("{head} DROP {name}")).collect();
-    if !clauses.is_empty() {
-        statements.push(format!("{head} {}", clauses.join(", ")));
-    }
-    if have.partitions != want.partitions {
-        statements.push(match want.partitions.as_str() {
-            "" => format!("{head} REMOVE PARTITIONING"),
-            partitions => format!("{head} {partitions}"),
-        });
-    }
-    Some(statements)
-}
-
-/// DROP, ADD and MODIFY COLUMN, with the order that results from each kept in mind.
-fn columns(have: &[(String, String)], want: &[(String, String)]) -> Vec<String> {
-    let mut clauses = Vec::new();
-    let mut now: Vec<&(String, String)> = Vec::new();
-    for column in have {
-        if want.iter().any(|(name, _)| *name == column.0) {
-            now.push(column);
-        } else {
-            clauses.push(format!("DROP COLUMN {}", quote_name(&column.0)));
-        }
-    }
-    for (at, column) in want.iter().enumerate() {
-        let place = match at {
-            0 => " FIRST".to_owned(),
-            _ => format!(" AFTER {}", quote_name(&want[at - 1].0)),
-        };
-        match now.iter().position(|(name, _)| *name == column.0) {
-            None => {
-                let place = if at == now.len() { String::new() } else { place };
-                clauses.push(format!("ADD COLUMN {}{place}", column.1));
-                now.insert(at, column);
-            }
-            Some(found) => {
-                let moved = found != at;
-                if moved || now[found].1 != column.1 {
-                    let place = if moved { place } else { String::new() };
-                    clauses.push(format!("MODIFY COLUMN {}{place}", column.1));
-                }
-                now.remove(found);
-                now.insert(at, column);
-            }
-        }
-    }
-    clauses
-}
-
-type Keys = Vec<(String, String)>;
-
-/// The names to drop, and the definitions to add.
-fn keys(have: &Keys, want: &Keys) -> Option<(Vec<String>, Keys)> {
-    let same = |one: &(String, String)| want.contains(one);
-    let mut kept: Keys = have.iter().filter(|key| same(key)).cloned().collect();
-    // The server lists unique keys before the others, and within each the older before the younger. Where that would
-    // not give the wanted order, the key is made anew.
-    let rank = |key: &(String, String)| match key.1.split(' ').next() {
-        Some("PRIMARY") => 0,
-        Some("UNIQUE") => 1,
-        Some("CONSTRAINT" | "PERIOD") => 3,
-        _ => 2,
-    };
-    for class in 0..=3 {
-        let wanted: Vec<_> = want.iter().filter(|key| rank(key) == class).collect();
-        let in_place = kept.iter().filter(|key| rank(key) == class).zip(&wanted).take_while(|(a, b)| a == *b).count();
-        let mut seen = 0;
-        kept.retain(|key| {
-            let mine = rank(key) == class;
-            seen += usize::from(mine);
-            !mine || class == 3 || seen <= in_place
-        });
-    }
-    let drops: Vec<String> = have.iter().filter(|key| !kept.contains(key)).map(|key| key.0.clone()).collect();
-    let adds: Keys = want.iter().filter(|key| !kept.contains(key)).cloned().collect();
-    let versioned =
-        |name: &str| name.starts_with("PERIOD FOR SYSTEM_TIME") || name.starts_with("PERIOD FOR `SYSTEM_TIME`");
-    if drops.iter().chain(adds.iter().map(|(name, _)| name)).any(|name| versioned(name)) {
-        return None;
-    }
-    Some((drops, adds))
-}
-
-/// Table options that differ; those that only `have` has go back to their defaults.
-fn options(have: &[(String, String)], want: &[(String, String)]) -> Option<Vec<String>> {
-    let mut clauses = Vec::new();
-    for (name, value) in want {
-        if have.iter().any(|one| one.0 == *name && one.1 == *value) {
-            continue;
-        }
-        clauses.push(match (name.as_str(), value.as_str()) {
-            ("WITH SYSTEM VERSIONING", _) => "ADD SYSTEM VERSIONING".to_owned(),
-            (_, "") => return None,
-            _ => format!("{name}={value}"),
-        });
-    }
-    for (name, _) in have {
-        if want.iter().any(|one| one.0 == *name) {
-            continue;
-        }
-        clauses.push(match name.as_str() {
-            "WITH SYSTEM VERSIONING" => "DROP SYSTEM VERSIONING".to_owned(),
-            "COMMENT" | "CONNECTION" => format!("{name}=''"),
-            "KEY_BLOCK_SIZE" | "CHECKSUM" | "DELAY_KEY_WRITE" | "MIN_ROWS" | "MAX_ROWS" | "AVG_ROW_LENGTH"
-            | "STATS_SAMPLE_PAGES" => format!("{name}=0"),
-            _ => format!("{name}=DEFAULT"),
-        });
-    }
-    Some(clauses)
 }
 
 #[cfg(test)]

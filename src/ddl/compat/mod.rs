@@ -8,11 +8,13 @@ mod clauses;
 mod column_types;
 mod columns;
 mod guard;
+mod inverse;
 mod keys;
 mod preparation;
 mod references;
 mod refusal;
 pub(super) mod render;
+mod repair;
 mod sides;
 mod tables;
 #[cfg(test)]
@@ -22,6 +24,7 @@ mod witness;
 pub use back::{WayBack, way_back};
 pub use guard::{Fault, Guard, Piece, preparation};
 pub use preparation::Preparation;
+pub use repair::repair_table;
 pub use witness::{KeyGuard, ParentGuard};
 
 use super::KEPT_PREFIX;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Catalog, ColumnDefault, ColumnId, KeyId, Settings, Table};
+use super::{Catalog, Column, ColumnDefault, ColumnId, KeyId, Settings, Table};
 
 impl Table {
     /// The table that SHOW CREATE TABLE prints. What it does not show is taken from `known`.
@@ -71,10 +71,21 @@ impl Table {
         table
     }
 
-    /// The table with identities that follow from the order of its columns and keys alone.
+    /// The same table, in which each column has the id that its name has in `other`. The rest get ids that `other` does not use.
+    pub(in crate::ddl) fn numbered_as(&self, other: &Self) -> Self {
+        let id = |column: &Column| other.column(&column.name).map_or(other.next_id + column.id.0, |same| same.id.0);
+        Self { next_id: self.next_id + other.next_id, ..self.with_ids(self.columns.iter().map(id)) }
+    }
+
+    /// The table with identities that follow from the order of its columns and keys alone, without what no definition shows.
     fn renumbered(&self) -> Self {
+        Self { next_id: 0, old_format: None, charset_assumed: false, supposed: false, ..self.with_ids(0..) }
+    }
+
+    /// The table with these ids for its columns, in their order.
+    fn with_ids(&self, ids: impl Iterator<Item = u32>) -> Self {
         let mut table = self.clone();
-        let order: BTreeMap<ColumnId, u32> = table.columns.iter().map(|column| column.id).zip(0..).collect();
+        let order: BTreeMap<ColumnId, u32> = table.columns.iter().map(|column| column.id).zip(ids).collect();
         // A column that is gone is the same nothing everywhere.
         let new = |id: &mut ColumnId| *id = ColumnId(order.get(id).copied().unwrap_or(u32::MAX));
         for column in table.columns.all_mut(|_| true) {
@@ -106,11 +117,6 @@ impl Table {
             partitioning.columns.iter_mut().for_each(new);
             partitioning.subpartition_columns.iter_mut().for_each(new);
         }
-        table.next_id = 0;
-        // No definition shows it.
-        table.old_format = None;
-        table.charset_assumed = false;
-        table.supposed = false;
         table
     }
 }
