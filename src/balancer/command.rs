@@ -150,14 +150,14 @@ impl Command {
     }
 }
 
-/// The processes of a command that has not ended. Dropped, it stops all of them: what goes on behind our back could still
+/// The processes of a command that has not ended. Dropping this stops them all: a process left running could still
 /// drain a node after it was given back.
 struct Group(Option<i32>);
 
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // It may have ended in this moment; then there is nobody to stop.
+            // It may have just ended; then there is nothing to stop.
             let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
         }
     }

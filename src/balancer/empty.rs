@@ -17,7 +17,7 @@ pub trait Clients: Send {
         true
     }
 
-    /// Closes those that still sleep, are in no transaction and have run nothing since they were listed. Tells how
+    /// Closes those that still sleep, are in no transaction and have run nothing since they were listed. Returns how
     /// many. One whose state cannot be seen is not closed.
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize>;
 
@@ -91,7 +91,7 @@ impl Fleet {
             progress(Progress { after: now, sessions: watch.sessions, clients: there.len() });
             match proof.look(now, &watch, &there) {
                 Next::Empty => {
-                    // Nobody is there who could be cut; from here on nobody comes whom a drain lets through.
+                    // No session is left to cut; from here on, block even those that a drain lets through.
                     if !std::mem::replace(&mut shut, true) && self.shut(saved).await? {
                         proof.confirm();
                         continue;
@@ -102,7 +102,7 @@ impl Fleet {
                 Next::Look(pause) => tokio::time::sleep(pause).await,
                 Next::CloseIdle(idle) => emptied.closed_idle += clients.close_idle(&idle).await?,
                 Next::CloseAll(all) => emptied.closed_busy += clients.close_all(&all).await?,
-                // Without the process list nobody knows whether they have a connection.
+                // Without the process list it is unknown whether they have a connection.
                 Next::EndLeftovers if clients.listed() => self.end_sessions(saved).await?,
                 Next::EndLeftovers => tokio::time::sleep(EVERY).await,
                 Next::Stayed => {

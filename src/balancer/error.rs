@@ -9,7 +9,7 @@ use crate::failure::{ExitCode, Failure};
 pub enum Trouble {
     /// The settings name something that the balancer does not have, or leave out something that it does.
     Settings,
-    /// The balancer could not be reached, did not answer, or answered what nobody understands.
+    /// The balancer could not be reached, did not answer, or gave an unrecognised answer.
     Unreachable,
     /// The balancer answers, but it does not let us in, or not far enough.
     Forbidden,
@@ -21,7 +21,7 @@ pub enum Trouble {
     Stayed,
 }
 
-/// An error of one balancer. Nothing that this room did is left behind unless [`Error::left`] says so.
+/// An error of one balancer. Nothing that this module did is left behind unless [`Error::left`] says so.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     /// What sort of trouble it is.

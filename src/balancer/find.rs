@@ -73,7 +73,7 @@ fn is_local(host: &str) -> bool {
     host == "localhost" || host.starts_with("127.")
 }
 
-/// Who speaks first, and what answers a request.
+/// Which side speaks first, and how the peer answers a request.
 enum Greeting {
     /// A server of MySQL's protocol greets whoever comes: on 6032 that is ProxySQL's admin interface.
     Mysql,

@@ -30,7 +30,7 @@ async fn patiently<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, 
     }
 }
 
-/// What may be behind sessions that come to a drained node.
+/// Possible reasons why sessions still reach a drained node.
 pub(super) const PAST_THE_DRAIN: &str = "Something in a balancer's configuration sends sessions past a drain: in HAProxy a \
     `use-server` rule, a stick table, a cookie, `force-persist` or `option persist`. docs/balancers.md says what can be done.";
 
@@ -41,7 +41,7 @@ pub type Permit = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = bool> + Send>> + S
 /// Every balancer in front of the cluster. A drain is a drain in all of them.
 pub struct Fleet {
     balancers: Vec<Box<dyn Balancer>>,
-    /// Some clients come to the nodes past every balancer that could be told.
+    /// Some clients bypass every balancer that this tool can control.
     unguarded: bool,
     min_serving: usize,
     /// Labels of balancers that a person says exist no more: nothing can be put back there.
@@ -87,7 +87,7 @@ impl Fleet {
     }
 
     /// Takes a person's word (`--gone-balancer`) that these balancers exist no more: what was remembered of them is not
-    /// missed. `remembered` is all that was, and may be nothing where nobody can know yet.
+    /// missed. `remembered` is all saved state; it may be empty if that is not known yet.
     ///
     /// # Errors
     /// When this configuration still has one of them, or nothing was remembered of it in any of `remembered`.
@@ -373,7 +373,7 @@ impl Fleet {
         Ok(all)
     }
 
-    /// What one balancer shows of a drained node. A drain that it has lost is set again, and told in `repaired`.
+    /// What one balancer shows of a drained node. A drain that it has lost is set again, and reported in `repaired`.
     async fn watch_one(
         &self,
         balancer: &dyn Balancer,
@@ -544,7 +544,7 @@ impl Fleet {
     }
 }
 
-/// What an error on the way back has left. What the reader has been told is not said again.
+/// What a failed return to rotation left behind. Omits what was already reported.
 fn left_in(saved: &FleetSaved, error: &Error, told: &str) -> String {
     if error.message == told {
         format!("{} may be drained in {}", saved.node, error.balancer)

@@ -1,6 +1,6 @@
 //! The load balancers in front of the cluster: what they say of a node, how it is drained, and how it comes back.
 //!
-//! [`Fleet`] is the door: all balancers of the configuration together. Behind it stands one file or folder for each
+//! [`Fleet`] is the entry point: all balancers of the configuration together. There is one file or folder for each
 //! kind, and all of them keep the rules of the [`Balancer`] trait. What was found is remembered *before* anything is
 //! changed ([`Balancer::remember`]), in a form that goes into the journal, so that another process can put it back.
 //! Every call is set, read back and compared. `docs/balancers.md` says what was proven on the real programs.
@@ -151,7 +151,7 @@ pub struct Watch {
     /// Sessions that are left, in all of the balancer's processes that can be asked; `None` when it cannot count.
     pub sessions: Option<u64>,
     /// Sessions that have ever come to the node; a count that rises proves that one came and went between two
-    /// looks. It begins anew when the balancer does. `None` when it does not count them.
+    /// looks. It restarts when the balancer does. `None` when it does not count them.
     pub begun: Option<u64>,
     /// What a person should know of this moment, one sentence each.
     pub notes: Vec<String>,

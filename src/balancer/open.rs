@@ -48,7 +48,7 @@ fn open(one: &BalancerSettings, nodes: &[Node]) -> Result<Vec<Box<dyn Balancer>>
         nodes.iter().map(|node| (node.name.clone(), one.servers.of(&node.name).to_owned())).collect();
     let timeout = one.timeout;
     // What was remembered in the journal is found again by the label, so it must not depend on the order. A balancer that
-    // nobody named has its first address in its name.
+    // was not named has its first address in its name.
     let label = |address: &str, first: &str, many: bool| match one.name.strip_suffix(first) {
         Some(kind) => format!("{kind}{address}"),
         None if many => format!("{} at {address}", one.name),

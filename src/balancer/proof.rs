@@ -24,7 +24,7 @@ const EVERY_CLOSING: Duration = Duration::from_millis(50);
 /// idleness on MariaDB, so a pause that an application makes between the two must never be long enough.
 const IDLE: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_millis(200), Duration::from_millis(50), Duration::from_millis(15)];
-/// Connections are closed in rounds: InnoDB shows its transactions anew only after 100 ms without a reader.
+/// Connections are closed in rounds: InnoDB refreshes its transaction list only after 100 ms without a reader.
 const ROUND: Duration = Duration::from_millis(150);
 /// How long after the time is over the balancers may still end sessions whose connection to the node is closed.
 const LEFTOVERS: Duration = Duration::from_secs(2);
@@ -127,7 +127,7 @@ impl Proof {
         let then = self.rules.then;
         let over = if then == AfterDrainTimeout::Stop { Some(late) } else { late.checked_sub(grace) };
         if let Some(over) = over {
-            // Of the connections that were closed last the balancers still hold their half.
+            // The balancers still hold their half of the most recently closed connections.
             let leftovers = quiet && counted && self.round.is_some() && over < LEFTOVERS;
             return match leftovers {
                 false => Next::Stayed,

@@ -53,7 +53,7 @@ struct Check {
     login: Login,
 }
 
-/// Who logs in. The nodes are those of the configuration, and `--node` is one of them by name.
+/// The login. The nodes are those of the configuration, and `--node` is one of them by name.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 struct Login {

@@ -38,7 +38,7 @@ impl Consent {
     /// destroy data.
     ///
     /// # Errors
-    /// When the answer is no, or when data would be lost and nobody can be asked (exit 3).
+    /// When the answer is no, or when data would be lost and no prompt is possible (exit 3).
     pub(super) fn get(self, question: &Question<'_>) -> Result<(), Failure> {
         if self.yes {
             return Ok(());
@@ -107,7 +107,7 @@ impl Terminal {
     }
 }
 
-/// Whether the terminal listens to this process. `/proc/self/stat` has the process group and that of the terminal behind the
+/// Whether the terminal listens to this process. `/proc/self/stat` has the process group and that of the terminal after the
 /// name of the program, as the third and the sixth field.
 fn in_foreground() -> bool {
     let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else { return true };

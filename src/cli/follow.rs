@@ -32,7 +32,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
         return Ok(ExitCode::Done);
     };
     let board = Board { doing: format!("waiting for the first event of run {}", open.run), ..Board::default() };
-    // How far the clock here is ahead of the one there. The news that came fastest tell it best.
+    // How far the clock here is ahead of the one there. The fastest update gives the best estimate.
     let followed = Arc::new(Mutex::new((board, f64::INFINITY)));
     let shown = Arc::clone(&followed);
     let stands = move || {
@@ -94,7 +94,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     Ok(ExitCode::Done)
 }
 
-/// Reports what is new in the record, line by line, where there is no terminal. How far it has been told then.
+/// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
 async fn tell(journal: &mut Journal, board: &Board, told: u64) -> u64 {
     // What cannot be read now is read the next time.
     let Ok(parts) = journal.track(&board.run, told).await else { return told };

@@ -87,7 +87,7 @@ struct At {
     typed: bool,
 }
 
-/// Asks for what nobody has said: a node, and who logs in. Whether a password was typed.
+/// Prompts for what was not given: a node and a login. Returns whether a password was typed.
 fn ask(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> {
     if !settings.nodes.is_empty() || settings.discover_from.is_some() {
         return Ok(args.ask_pass);
@@ -137,7 +137,7 @@ async fn discovered(settings: &mut Settings) -> Result<Connector, Failure> {
     for seed in seeds {
         let asked = Settings { discover_from: Some(seed), ..settings.clone() };
         match Connector::open(&asked).await {
-            // Names and addresses that a person chose are better than those that the nodes tell.
+            // Names and addresses that a person chose are better than those that the nodes report.
             Ok(connector) if known.is_empty() || connector.nodes().len() > known.len() => {
                 settings.nodes = connector.nodes().to_vec();
                 return Ok(connector);
@@ -192,7 +192,7 @@ async fn found(
     draft.balancers = balancers.into_iter().map(drafted).collect();
     if let Some(before) = at.known.as_deref().and_then(Draft::read) {
         if created.is_none() && !before.cluster.is_empty() {
-            // Who logs in this time is not who logs in from then on.
+            // The login for this call does not replace the configured one.
             draft.cluster.clone_from(&before.cluster);
         }
         draft = draft.after(before);
@@ -242,7 +242,7 @@ fn whole(args: &Args, seen: &[NodeObservation], at: &At) -> Result<(), Failure> 
         .next(all))
 }
 
-/// Why there may be nodes that nobody has named.
+/// Why the list of nodes may be incomplete.
 fn missing(seen: &[NodeObservation]) -> Option<String> {
     seen_nodes(seen).find_map(|(name, facts)| {
         if facts.cluster_status != "Primary" {
@@ -349,7 +349,7 @@ fn drafted(one: Recognised) -> DraftBalancer {
     DraftBalancer { kind: kind.to_owned(), address, backends, servers, needs_login }
 }
 
-/// Who logs in, by the keys of `[cluster]`. A password that was typed goes into an option file of its own.
+/// The login, as the keys of `[cluster]`. A password that was typed goes into an option file of its own.
 fn login(
     args: &ConnectionArgs,
     settings: &Settings,
@@ -393,7 +393,7 @@ fn absolute(file: &Path) -> Result<String, Failure> {
     Ok(path.display().to_string())
 }
 
-/// Writes the file where there is none, or one that nobody has edited. What it has done, in words.
+/// Writes the file unless it was edited by hand. Returns a description of what it did.
 fn write(draft: &Draft, at: &At, read_only: bool) -> Result<String, Failure> {
     let (text, file) = (draft.text(), at.file.display());
     match &at.known {

@@ -18,7 +18,7 @@ pub(super) struct InputArgs {
 }
 
 impl InputArgs {
-    /// Reads everything. Files whose names tell in which order they run are in that order, as `lint` has them; a shell puts
+    /// Reads everything. Files whose names define an order are sorted in that order, as `lint` has them; a shell puts
     /// `V10__x.sql` before `V9__x.sql`.
     pub(super) fn read(&self) -> Result<Vec<Text>, Failure> {
         if self.files.is_empty() && self.execute.is_empty() {

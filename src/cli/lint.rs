@@ -23,7 +23,7 @@ use crate::report::lint as report;
 /// Pre-flight lint of migration files and folders, for code review.
 ///
 /// Folders are searched for *.sql files, except what .gitignore names. Each file is judged on the tables that those leave which
-/// run before it, as the versions in their names tell. Ends with 1 when there are findings at or above --fail-on. `schema rules`
+/// run before it, ordered by the versions in their names. Ends with 1 when there are findings at or above --fail-on. `schema rules`
 /// lists the rules.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -54,7 +54,7 @@ pub(super) struct Args {
     /// The version of the servers: 11.8, 10.11.19, or what SELECT VERSION() prints.
     #[arg(long, value_name = "VERSION")]
     server_version: Option<String>,
-    /// Tell only of files that git says were added or changed since REV, and of those that it does not know yet.
+    /// Report only on files that git says were added or changed since REV, and on those that it does not know yet.
     #[arg(long, value_name = "REV")]
     since: Option<String>,
     /// Findings in FILE, the output of an earlier `--format json`, are not reported again. Written when there is none.

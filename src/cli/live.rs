@@ -1,4 +1,4 @@
-//! The picture at the end of the terminal that is drawn anew while something goes on.
+//! The picture at the end of the terminal that is redrawn while something goes on.
 //!
 //! There is one for the process. Whoever else writes to the terminal has it taken away first ([`Stderr`]).
 
@@ -79,7 +79,7 @@ fn paint() {
     painter().draw(&board, now);
 }
 
-/// Writes at once, so that nobody sees half of a picture.
+/// Writes at once, so that a partial picture is never visible.
 fn write(text: &str) {
     if text.is_empty() {
         return;

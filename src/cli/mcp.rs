@@ -103,7 +103,7 @@ fn respond(method: &str, params: &Value) -> Result<Value, Refusal> {
     }
 }
 
-/// Writes one message. Nobody is left to tell when the reader has gone away.
+/// Writes one message. If the reader is gone, there is nowhere to report the error.
 fn answer(id: &Value, outcome: Result<Value, Refusal>) {
     let message = match outcome {
         Ok(result) => json!({ "jsonrpc": "2.0", "id": id, "result": result }),
@@ -122,7 +122,7 @@ impl Calls {
         let result = call.run(|process| {
             self.processes().insert(id.to_string(), process);
         });
-        // Who cancelled a request expects no answer to it.
+        // A client that cancelled a request expects no answer to it.
         if self.processes().remove(&id.to_string()).is_some() || result.is_err() {
             answer(id, Ok(result.unwrap_or_else(|why| tools::failed(&why))));
         }

@@ -1,4 +1,4 @@
-//! `--metrics`: a file for node_exporter's textfile collector, written anew while a run goes on.
+//! `--metrics`: a file for node_exporter's textfile collector, rewritten while a run goes on.
 
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};

@@ -225,7 +225,7 @@ struct Place {
 
 impl Place {
     fn of(address: SocketAddr, url: Option<String>) -> Self {
-        // Who listens everywhere is found here.
+        // A listener on all interfaces is reachable on loopback.
         let host = match address.ip() {
             IpAddr::V4(ip) if ip.is_unspecified() => "127.0.0.1".to_owned(),
             IpAddr::V6(ip) if ip.is_unspecified() => "::1".to_owned(),

@@ -138,7 +138,7 @@ pub(super) fn note_open(run: &Result<Option<OpenRun>, ClusterError>) {
 /// Says something beside the answer, on stderr.
 pub(super) fn note(text: &str) {
     super::live::clear();
-    // Nobody is left to tell when stderr is gone.
+    // If stderr is gone, there is nowhere to report the error.
     let _ = writeln!(anstream::stderr(), "{}", report::page(text));
 }
 

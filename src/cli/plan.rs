@@ -136,7 +136,7 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
     Ok((planned, run))
 }
 
-/// Without a cluster: what the version, the dump and the text tell.
+/// Without a cluster: what the version, the dump and the text show.
 fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
     let mut policy = Offline::load(global.config.as_deref())?.policy;
     args.request.keep.adjust(&mut policy);

@@ -86,7 +86,7 @@ pub(super) async fn story(connector: &Connector, settings: &Settings, run: Optio
     if state == "running"
         && let Some(left) = engine::cut_off(connector, settings, &id).await?
     {
-        // Nobody was left to write down how it ended.
+        // No process survived to record how it ended.
         (if left.must_be_ended() { "stopped" } else { "cut_off" }).clone_into(&mut state);
         summary = serde_json::json!({ "outcome": "resumable", "text": left.what() });
     }

@@ -141,7 +141,7 @@ async fn stats(connector: &Connector) -> Result<TableStats, Failure> {
         let (version, seen) = node?;
         stats.server_version.get_or_insert(version);
         for (name, facts) in seen.tables {
-            // Both are there for every table that can be opened; one that cannot has no size to tell.
+            // Both are there for every table that can be opened; one that cannot has no size to report.
             let (Some(rows), Some(bytes)) = (facts.rows, facts.bytes()) else { continue };
             let largest = stats.tables.entry(name.to_string()).or_insert(TableSize { rows, bytes });
             largest.rows = largest.rows.max(rows);

@@ -268,7 +268,7 @@ impl Screen {
         Self { lines: Lines::new(format, quiet, 4), ended: Cell::new(false) }
     }
 
-    /// Says how the command ended. Who reads events gets this once, wherever it ended.
+    /// Says how the command ended. A consumer of events gets this once, wherever it ended.
     fn end(mut self, ended: Result<Report, Failure>) -> Result<ExitCode, Failure> {
         self.lines.leave();
         if self.lines.format() == RunFormat::Ndjson && !self.ended.get() {
@@ -320,7 +320,7 @@ impl Console for Screen {
     fn ask(&self, question: &str) -> Answer {
         let question = question.to_owned();
         let paused = self.lines.pause();
-        // A thread of its own, which nobody waits for when the run ends before the answer.
+        // A thread of its own, which is not joined when the run ends before the answer.
         let (answer, answered) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || answer.send(Terminal::open().is_some_and(|mut terminal| terminal.yes(&question))));
         Box::pin(async move {

@@ -11,9 +11,9 @@ use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::sql::{Dialect, ServerVersion};
 
-/// Who uses a table, a column or an index: objects in the server, and queries seen lately.
+/// Show what uses a table, a column or an index: objects in the server, and queries seen lately.
 ///
-/// Reads only. Where nobody was seen, the answer says what was not looked at: silence is no proof.
+/// Reads only. If no use is found, the answer says what was not checked: a use may still exist.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   schema uses app.users.email

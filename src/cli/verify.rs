@@ -90,7 +90,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     })
 }
 
-/// Members of the cluster that the configuration does not name: nobody has compared them.
+/// Members of the cluster that the configuration does not name: they were not compared.
 fn unnamed(nodes: &[NodeObservation]) -> Option<(String, String)> {
     let members = seen_nodes(nodes).map(|(_, facts)| facts.data_nodes()).max()?;
     let more = members.checked_sub(nodes.len() as u64).filter(|more| *more > 0)?;
@@ -98,7 +98,7 @@ fn unnamed(nodes: &[NodeObservation]) -> Option<(String, String)> {
     Some((format!("that is not configured ({more})"), why))
 }
 
-/// Whether a run is open that nobody is at work on: somebody has to know, however quiet it is to be.
+/// Whether a run is open with no process working on it. This is reported even in quiet mode.
 fn is_left(run: &Result<Option<OpenRun>, String>) -> bool {
     matches!(run, Ok(Some(run)) if run.life != Life::Alive)
 }

@@ -25,7 +25,7 @@ impl Connector {
     }
 }
 
-/// There is nobody to ask. Most often the program was started in another folder than the configuration's.
+/// There is no node to ask. Most often the program was started in another folder than the configuration's.
 fn no_node(settings: &Settings) -> String {
     let place = match (&settings.file, std::env::current_dir()) {
         (Some(file), _) => format!("{} names no node: write `nodes` under [cluster]", file.display()),
@@ -76,8 +76,8 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
     Ok(nodes)
 }
 
-/// The nodes, those that are called by their address by the name that they have in the cluster. One that does not tell, or
-/// tells that of another, keeps its address.
+/// The nodes, with those named by address renamed to their name in the cluster. A node that reports no name, or
+/// another node's name, keeps its address.
 pub async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> Vec<Node> {
     let names = join_all(nodes.iter().map(async |node| {
         if node.name != node.address.to_string() {

@@ -80,7 +80,7 @@ pub enum Taken {
     Ours(u64),
     /// Somebody holds it.
     Held(LeaseRow),
-    /// Somebody has held it since it was looked at, and given it back: what is known of runs is to be read anew.
+    /// Another process took and released it since the last read, so the runs must be read again.
     Moved,
 }
 
@@ -119,7 +119,7 @@ impl Journal {
         Self { connector, database: quote_name(database), avoid: None, causal: true, unfit: None, session: None }
     }
 
-    /// The journal as some node knows it now: a moment old, perhaps, and told while a statement in TOI holds everything up.
+    /// The journal as some node knows it now: a moment old, perhaps, but readable while a statement in TOI holds everything up.
     pub fn as_known(connector: Connector, database: &str) -> Self {
         Self { causal: false, ..Self::new(connector, database) }
     }
@@ -390,12 +390,12 @@ impl Journal {
         let database = self.database.clone();
         let session = self.session().await?;
         let login = Arc::clone(&session.login);
-        // A statement in TOI may hold the write up for long. A node that answers nobody any more must not.
+        // A statement in TOI may hold the write up for long. A node that has stopped responding must not.
         let answer = tokio::select! {
             answer = session.query_all(sql) => answer,
             () = login.frozen(GREETS_WITHIN) => {
                 self.try_another_node();
-                return Err(ClusterError::Interrupted { node: login.node.name.clone(), why: "it answers nobody".to_owned() });
+                return Err(ClusterError::Interrupted { node: login.node.name.clone(), why: "it does not reply".to_owned() });
             }
         };
         match answer {

@@ -1,4 +1,4 @@
-//! Who may change the cluster: one row in the cluster itself, taken by a replicated transaction.
+//! The right to change the cluster: one row in the cluster itself, taken by a replicated transaction.
 //!
 //! Two rivals on two nodes both update the row; certification lets one commit and answers the other with error 1213.
 //! Each taking raises the `token`, and every write of a holder names its token, so that a holder that was frozen and
@@ -28,7 +28,7 @@ pub struct Holder {
     pub pid: u32,
     /// The boot and the process name space in which the number means something, and when the process started.
     pub place: String,
-    /// Drawn for one taking, so that nobody, not even another taking of the same process, is taken for this one.
+    /// Random for each acquisition, so that no other, even by the same process, is mistaken for this one.
     #[serde(default)]
     pub taking: String,
 }
@@ -128,7 +128,7 @@ impl LeaseRow {
         self.holder.as_ref().is_some_and(Holder::is_gone)
     }
 
-    /// Who holds it, in words.
+    /// Describes the holder.
     pub fn who(&self) -> String {
         self.holder.as_ref().map_or_else(|| "an unknown process".to_owned(), ToString::to_string)
     }

@@ -79,14 +79,14 @@ impl Login {
             .pass(self.credentials.password.as_ref().map(|password| password.expose_secret().to_owned()))
             .prefer_socket(false)
             .max_allowed_packet(Some(MAX_PACKET))
-            // Only used to tell when an idle pooled connection is stale, and there is no pool.
+            // Only used to detect when an idle pooled connection is stale, and there is no pool.
             .wait_timeout(Some(0))
             .stmt_cache_size(0)
-            // mysql_clear_password, as PAM wants it. It goes to nobody but the node.
+            // mysql_clear_password, as PAM wants it. It goes only to the node.
             .enable_cleartext_plugin(encryption.proven)
             .connect_attribute("program_name", "schema");
         if let Address::Unix(path) = &self.node.address {
-            // Nobody listens in there, and MariaDB's clients do not encrypt either.
+            // A Unix socket cannot be overheard, and MariaDB's clients do not encrypt either.
             return Conn::new(builder.socket(Some(path.display().to_string()))).await;
         }
         let opts = Opts::from(builder);

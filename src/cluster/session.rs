@@ -207,7 +207,7 @@ impl Session {
             answer = within(limit, work(&mut conn)) => answer,
             // What may take as long as it likes is watched by whoever sent it.
             () = self.login.frozen(self.login.timeouts.connect), if limit.is_some() => {
-                return Err(self.interrupted("it answers nobody".to_owned()));
+                return Err(self.interrupted("it does not reply".to_owned()));
             }
         };
         match answer {

@@ -193,7 +193,7 @@ impl Source<'_> {
         (named, options): &(bool, ClientOptions),
     ) -> Result<Login, ConfigError> {
         let given = args.user.clone().or_else(|| cluster.user.as_ref().map(|user| user.get_ref().clone()));
-        // A password in an option file belongs to that file's user and to nobody else.
+        // A password in an option file belongs to that file's user only.
         let same_user = given.is_none() || options.user.is_none() || given == options.user;
         let from_options = options.password.clone().filter(|_| same_user).map(PasswordSource::Known);
         let from_environment = self.environment.mysql_pwd.clone().map(PasswordSource::Known);
@@ -266,7 +266,7 @@ impl Source<'_> {
             (None, Some(word)) => {
                 known(word.get_ref()).map_err(|why| self.error(word.span(), format!("`tls`: {why}")))?
             }
-            // Who names an authority wants it to be asked.
+            // Naming a CA implies verifying against it.
             (None, None) if ca.is_some() => TlsMode::VerifyCa,
             (None, None) => options.tls.unwrap_or_default(),
         };

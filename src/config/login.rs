@@ -1,4 +1,4 @@
-//! Who logs in, and where the password comes from.
+//! The login user, and where the password comes from.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ impl PasswordSource {
     /// Gets the password.
     ///
     /// # Errors
-    /// When the file cannot be read, the command fails or takes more than a minute, or nobody can be asked. The
+    /// When the file cannot be read, the command fails or takes more than a minute, or no prompt is possible. The
     /// error never holds what was read.
     pub fn fetch(&self, who: &str) -> Result<Option<SecretString>, ConfigError> {
         match self {
@@ -49,7 +49,7 @@ impl PasswordSource {
     }
 }
 
-/// Who logs in.
+/// The credentials for logging in.
 #[derive(Clone, Default)]
 pub struct Login {
     /// The database user.

@@ -16,7 +16,7 @@ pub struct Settings {
     pub nodes: Vec<Node>,
     /// The node that is asked for the others, when `nodes` is empty.
     pub discover_from: Option<Address>,
-    /// Who logs in.
+    /// The credentials for logging in.
     pub login: Login,
     /// Another account makes the changes (`change_defaults_file`), and this one only looks.
     pub changed_by_another: bool,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Reads `500ms`, `1s`, `1.5s`, `2m`, `1h`, `7d`. A bare number is refused, because nobody agrees on its unit; `0` is no
+/// Reads `500ms`, `1s`, `1.5s`, `2m`, `1h`, `7d`. A bare number is refused, because its unit is ambiguous; `0` is no
 /// time in any of them.
 ///
 /// # Errors

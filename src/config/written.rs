@@ -40,7 +40,7 @@ pub struct DraftBalancer {
 }
 
 impl Draft {
-    /// Reads a file that nobody has edited; `None` for any other.
+    /// Reads a file that was not edited by hand; `None` for any other.
     pub fn read(text: &str) -> Option<Self> {
         if !is_untouched(text) {
             return None;

@@ -1,7 +1,7 @@
 //! Members that come into an ENUM or SET between the old ones, and what they could do at the end.
 //!
 //! A row holds the number of a member. A member in between moves the numbers of those after it, so every row is
-//! written anew, and no row crosses between old and new list; a member at the end leaves all of them where they are.
+//! rewritten, and no row crosses between old and new list; a member at the end leaves all of them where they are.
 
 use super::ast::{Body, Statement};
 use super::model::{Applied, BaseType, Catalog};

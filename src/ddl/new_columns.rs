@@ -148,7 +148,7 @@ fn is_free(table: &Table, column: &Column) -> bool {
         && column.visibility == Visibility::Visible
 }
 
-/// Whether a client may leave the column out while either type stands behind its name, and whether the same text is the same value of
+/// Whether a client may leave the column out whichever of the two types it has, and whether the same text is the same value of
 /// both: a number becomes the member of an ENUM that has this place.
 fn is_alike(old: &Column, new: &Column) -> bool {
     let by_place = |column: &Column| matches!(column.data_type.base, BaseType::Enum | BaseType::Set);
@@ -167,7 +167,7 @@ fn is_alike(old: &Column, new: &Column) -> bool {
     defaults && (new.nullable || !old.nullable) && !mixed
 }
 
-/// The column under another name, for nobody who does not name it. Such a column needs a default.
+/// The column under another name, invisible unless a query names it. Such a column needs a default.
 fn hide(column: &Column, name: &str) -> Option<Column> {
     let mut hidden = Column { name: name.to_owned(), visibility: Visibility::Invisible, ..column.clone() };
     if !column.nullable && column.default == ColumnDefault::None {

@@ -51,7 +51,7 @@ pub struct ServerProfile {
 }
 
 impl ServerProfile {
-    /// A server of this version that nobody configured.
+    /// A server of this version with default settings.
     pub fn of(version: ServerVersion) -> Self {
         Self {
             version,

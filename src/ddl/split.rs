@@ -93,7 +93,7 @@ fn work(judgement: &Judgement, statement: &Statement) -> u32 {
             .map(|operation| u32::from(matches!(operation, Operation::AddKey(_) | Operation::AddForeignKey(_))))
             .sum::<u32>()
             .max(1),
-        // A rebuild makes every key anew; a copy puts row after row into every key.
+        // A rebuild recreates every key; a copy puts row after row into every key.
         (Moves::Rows, Some(A::Instant | A::Nocopy | A::Inplace)) => 50,
         (Moves::Partitions | Moves::Rows, _) => 150,
     }

@@ -66,7 +66,7 @@ struct Client {
     savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
-    /// The client can be told that a statement is still at work.
+    /// The client accepts progress reports for a running statement.
     hears_progress: bool,
 }
 
@@ -226,7 +226,7 @@ impl Client {
                 Asked::Change(_) | Asked::Bulk(_) | Asked::Prepare { .. } | Asked::Execute(_) | Asked::ExecuteText(_)
             )
         };
-        // Of several statements that may not be sent at once, the node says so.
+        // If several statements may not be sent at once, the node reports that itself.
         if parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
             self.pass(message, Kind::Results).await?;
@@ -581,7 +581,7 @@ impl Part<'_> {
 }
 
 /// A command's text, in which each byte keeps its place. Those that are no UTF-8 become question marks: they stand in texts and
-/// comments, which nobody reads here.
+/// comments, which are not read here.
 fn readable(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

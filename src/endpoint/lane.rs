@@ -19,7 +19,7 @@ pub struct Lane {
     pub(super) agreed: Agreed,
     pub(super) status: u16,
     thread: u32,
-    /// A question is under way. One that was dropped half-way leaves a session that nobody can use.
+    /// A question is under way. One that was dropped half-way leaves the session unusable.
     busy: bool,
 }
 
@@ -127,7 +127,7 @@ impl Lane {
             reply.bytes.extend_from_slice(&message.packets());
             match step {
                 Step::More => {}
-                // Nobody here has a file to give.
+                // There is no local file to send.
                 Step::File => self.wire.send(&packets(message.number.wrapping_add(1), &[])).await?,
                 Step::End => {
                     self.status = answer.status.unwrap_or(self.status);

@@ -84,7 +84,7 @@ impl Hall {
     /// Waits while nothing new may begin.
     async fn is_open(&self, in_transaction: bool) {
         let lets_in = |doors: &Doors| *doors == Doors::Open || *doors == Doors::Closing && in_transaction;
-        // Without a sender nobody answers either, and the client gets an error.
+        // Without a sender there is no answer either, and the client gets an error.
         let _ = self.doors.clone().wait_for(lets_in).await;
     }
 

@@ -126,7 +126,7 @@ pub(super) async fn go(
         nodes: crew.plan.nodes.clone(),
     };
     crew.tell(started);
-    // Who answered no question has not seen what is left to do.
+    // A user who was not prompted has not seen what is left to do.
     for statement in left {
         crew.hint(format!("left to do: {statement}"));
     }

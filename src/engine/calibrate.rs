@@ -137,7 +137,7 @@ async fn measure(connector: &Connector, database: &str, crew: &mut Vec<Session>)
     }
     on_all(crew, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
     let tables = [(&short, SHORT, data_bytes(crew, &short).await?), (&long, LONG, data_bytes(crew, &long).await?)];
-    // What the filling left to be written is out of the way behind the first statement.
+    // The first statement flushes the writes still pending from filling the tables.
     for (table, ..) in tables {
         on_all(crew, &format!("ALTER TABLE {table} FORCE")).await?;
     }

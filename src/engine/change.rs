@@ -269,7 +269,7 @@ impl Crew<'_> {
             let mut lost = 0;
             let done = loop {
                 match self.until_few(&one, &statement).await {
-                    // It may begin anew where its session was lost.
+                    // It may restart where its session was lost.
                     Err(error) if error.code().is_none() && lost < 3 => lost += 1,
                     done => break done,
                 }
@@ -390,7 +390,7 @@ impl Crew<'_> {
         }))
     }
 
-    /// Forgets how far a statement is: it begins anew.
+    /// Forgets a statement's progress, so that it starts over.
     pub(super) async fn forget_mark(&mut self, unit: usize) -> Result<(), ClusterError> {
         let mut session = self.nodes.session(0).await?;
         let marks = self.marks(&mut session).await?;

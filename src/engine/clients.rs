@@ -54,7 +54,7 @@ impl<'a> ProcessList<'a> {
 
     /// The connections that are in a transaction of InnoDB; `None` when that could not be seen.
     ///
-    /// The server keeps a copy of this table that it makes anew only when nobody has read it for 100 ms. Whether this
+    /// The server keeps a copy of this table that it refreshes only when nobody has read it for 100 ms. Whether this
     /// reading is fresh shows in the row of our own transaction, which holds the text of the statement that reads.
     async fn in_transaction(&mut self) -> Result<Option<Vec<u64>>, ClusterError> {
         self.asked += 1;
@@ -113,7 +113,7 @@ impl<'a> ProcessList<'a> {
     }
 }
 
-/// The clients of a node that serves some past every balancer: nobody can distinguish those, so none is listed, and
+/// The clients of a node that serves some past every balancer: those cannot be distinguished, so none is listed, and
 /// the proof rests on what the balancers count.
 pub(crate) struct Unlisted;
 

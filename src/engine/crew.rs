@@ -27,7 +27,7 @@ pub(super) struct Crew<'a> {
     pub(super) seconds: Seconds,
     /// The journal's writer; `None` until something is about to be changed.
     pub(super) writer: Option<JournalWriter>,
-    /// Who looks how the cluster does meanwhile.
+    /// Samples the cluster's health meanwhile.
     pub(super) sampler: Option<Sampler>,
     pub(super) errand: Errand,
     pub(super) roll: Roll,

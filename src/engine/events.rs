@@ -19,7 +19,7 @@ pub(super) fn stamp(sink: &mut dyn EventSink, run: &str, started: Instant, event
     sink.event(&Stamped { v: EVENT_VERSION, ts: format!("{now:.3}"), run: run.to_owned(), at, event });
 }
 
-/// Who hears how a run does, and what was measured of its statements.
+/// The listeners for a run's progress, and the measurements of its statements.
 pub(super) struct Reporter<'a> {
     sink: &'a mut dyn EventSink,
     /// The run's id, once it has one.

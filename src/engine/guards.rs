@@ -234,7 +234,7 @@ impl Crew<'_> {
         Ok(())
     }
 
-    /// Sends a statement to all nodes; an error where nobody knows whether it arrived.
+    /// Sends a statement to all nodes; an error where it is unknown whether it arrived.
     async fn everywhere_or(&mut self, sql: String, before: &str) -> Result<(), ClusterError> {
         match self.deliver(0, sql, before, None, false).await {
             Answer::Unsure(why) => Err(ClusterError::Interrupted { node: self.name(0), why }),

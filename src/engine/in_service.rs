@@ -128,7 +128,7 @@ impl Crew<'_> {
             return Ok(None);
         }
         let name = self.name(node);
-        // Told once; it is watched anew from then on.
+        // Reported once; monitoring then starts over.
         self.roll.lost = None;
         let observer = self.observer(node).await?;
         let at_work = format!(

@@ -114,7 +114,7 @@ pub struct FoundRun {
 }
 
 impl FoundRun {
-    /// A run that has ended half-way has written where. When that is gone, nobody knows what it has done (exit 7).
+    /// A run that has ended half-way has recorded where. When that is gone, its effects are unknown (exit 7).
     pub fn has_lost_its_steps(&self) -> Option<Failure> {
         (self.last.is_none() && !self.run.summary.is_null()).then(|| {
             let text = format!("The journal has lost the steps of run {}: what it has done is not known.", self.run.id);
@@ -375,7 +375,7 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut parts = interval_at(Instant::now() + KEEP, KEEP);
     parts.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Of a run within another one, that is the inner one's.
+    // For nested runs, this is the inner run's tape.
     let mut tape: Option<(String, Tape)> = None;
     // Whoever takes the run over goes on with higher numbers.
     let mut part = token << 24;

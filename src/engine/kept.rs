@@ -1,4 +1,4 @@
-//! What was dropped and is kept. The names and comments in the server tell it; nothing else remembers it.
+//! What was dropped and is kept. The names and comments in the server are the only record of it.
 
 use super::uses::{defined, first};
 use crate::cluster::{ClusterError, Connector, quote_name};

@@ -105,7 +105,7 @@ pub(super) struct Look {
     pub(super) provider: Provider,
     pub(super) schema: String,
     pub(super) busy: Option<Busy>,
-    /// A value that does not fit, or that nobody knows of.
+    /// A value that does not fit, or is not known to fit.
     pub(super) misfit: Option<String>,
 }
 

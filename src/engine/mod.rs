@@ -1,7 +1,7 @@
 //! Brings the edges together: carries out what the run machine asks for, and owns time-outs and signals.
 //!
 //! [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the effects of one
-//! [`Machine`](crate::run::Machine) and tell [`Event`](crate::run::Event)s. [`journal_writer::JournalWriter`] is the lease and the journal
+//! [`Machine`](crate::run::Machine) and emit [`Event`](crate::run::Event)s. [`journal_writer::JournalWriter`] is the lease and the journal
 //! for whoever changes the cluster in another way.
 
 mod apply;

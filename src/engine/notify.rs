@@ -99,7 +99,7 @@ pub(super) fn send(command: &str, message: &Value) {
     match started {
         Ok(mut child) => {
             if let Some(mut input) = child.stdin.take() {
-                // Who does not want to read it need not.
+                // The command is free to ignore its input.
                 let _ = input.write_all(format!("{message}\n").as_bytes());
             }
             thread::spawn(move || match child.wait() {

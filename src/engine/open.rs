@@ -112,7 +112,7 @@ pub(super) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
     })
 }
 
-/// The refusal because a run is open that nobody is at work on.
+/// The refusal because a run is open that no process is working on.
 pub(super) async fn left(journal: &mut Journal, run: RunRow) -> Result<Failure, ClusterError> {
     let life = at_rest(&run);
     Ok(described(journal, run, life).await?.refusal())
@@ -141,7 +141,7 @@ fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
     lease.run.as_deref().is_some_and(|holder| ids.contains(&Some(holder))) && !lease.is_gone()
 }
 
-/// What has become of a run that nobody is at work on.
+/// What has become of a run that no process is working on.
 fn at_rest(run: &RunRow) -> Life {
     // A run that ends writes so; one that still says that it runs was cut off.
     if run.state == "running" { Life::Dead } else { Life::Stopped }
@@ -214,7 +214,7 @@ fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
     }
 }
 
-/// What a run is called: by its statements, where it has a plan with some. Who may write in the journal could call it anything.
+/// What a run is called: by its statements, where it has a plan with some. Anyone who can write to the journal could call it anything.
 pub fn title_of(run: &RunRow) -> String {
     let plan = Some(&run.plan).filter(|_| run.kind == "apply");
     plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())

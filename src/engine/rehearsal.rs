@@ -1,4 +1,4 @@
-//! A drain and the way back, without anything in between: what a roll would cost in front of the nodes.
+//! A drain and the way back, without anything in between: what a roll would cost at the balancers.
 
 use std::time::Duration;
 

@@ -117,7 +117,7 @@ fn back(plan: &Plan, state: &State) -> Remaining {
             Some(sql) => left.statements.push(line(statement, &format!("on {nodes}"), sql)),
             None => left.statements.push(format!("{}. stays on {nodes}: {}", statement.index, way.text)),
         }
-        // While only some nodes have it, nobody was to use it yet.
+        // While only some nodes have it, clients were not supposed to use it yet.
         if everywhere {
             left.destroys.extend(way.destroys.iter().map(ToString::to_string));
         }

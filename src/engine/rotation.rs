@@ -158,7 +158,7 @@ impl Crew<'_> {
             return;
         }
         self.roll.drain_was_lost = true;
-        // From here on nobody comes whom a drain lets through.
+        // From here on, block even the sessions that a drain lets through.
         if watch.sessions == Some(0)
             && let Err(error) = self.fleet.shut(saved).await
         {
@@ -200,7 +200,7 @@ impl Crew<'_> {
         let started = tokio::time::Instant::now();
         let name = self.name(node);
         let Some(saved) = self.roll.rotation.get(&name).cloned() else {
-            // Nothing was changed, or nobody knows what to put back.
+            // Nothing was changed, or the state to restore is unknown.
             return match self.fleet.serves(&name).await {
                 Ok(true) => Answer::Done,
                 Ok(false) => Answer::Failed(failed(format!(

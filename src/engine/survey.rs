@@ -55,7 +55,7 @@ impl Crew<'_> {
             behind = self.behind().await;
             looks = self.looks(&objects).await;
         }
-        // The plan has asked for the first pass; the others come later, to rows that nobody has asked.
+        // The plan checked the rows for the first pass; later passes meet rows that were not checked.
         let under_way = state.method.sent() || state.flight.is_some();
         let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
         // Reading all rows may take long, and a node that has just been emptied is out meanwhile: they were asked before it left.

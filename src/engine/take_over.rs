@@ -64,7 +64,7 @@ pub async fn take_over(
             node.is_some_and(|node| node.done >= whole && node.at_home())
         };
         let open = |leg: &Leg| leg.pass > state.pass || leg.pass == state.pass && !leg.node.as_ref().is_some_and(done);
-        // What nodes took before tells what the others will take.
+        // The time that earlier nodes took predicts the time for the others.
         parts.retain_mut(|leg| open(leg) || before.as_ref().is_some_and(|before| before.has_ended(leg)));
     }
     tape.begin(plan.nodes.clone(), parts, &settings.notify);

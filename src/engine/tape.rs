@@ -27,7 +27,7 @@ const KEEP: Duration = Duration::from_secs(60);
 /// The tape of this process, where a view wants one.
 static SHARED: OnceLock<Tape> = OnceLock::new();
 
-/// What a run has told so far. A clone is the same tape.
+/// What a run has reported so far. A clone is the same tape.
 #[derive(Clone, Debug, Default)]
 pub struct Tape(Arc<Mutex<Inner>>);
 
@@ -35,7 +35,7 @@ pub struct Tape(Arc<Mutex<Inner>>);
 struct Inner {
     board: Board,
     meter: Meter,
-    /// Who runs it; empty once it is written down.
+    /// The user who runs it; empty once it is written down.
     by: String,
     notes: Vec<Note>,
     checks: Vec<Finding>,
@@ -45,7 +45,7 @@ struct Inner {
     kept: Option<Instant>,
     /// The site's command; empty where there is none.
     notify: String,
-    /// Somebody else tells the site how all of it began and ended.
+    /// Another run reports to the site how all of it began and ended.
     part: bool,
     /// What a person may have to see to, and since when.
     waits: Option<(String, Instant)>,

@@ -60,16 +60,16 @@ struct Blocker {
 #[derive(Default)]
 struct Look {
     blockers: Vec<Blocker>,
-    /// Where holders of locks are not told: the tables concerned that are in use at this moment, perhaps by LOCK TABLES.
+    /// Where holders of locks are not reported: the tables concerned that are in use at this moment, perhaps by LOCK TABLES.
     in_use: BTreeSet<Table>,
     /// What those do who are at work, and may be using them.
     at_work: Vec<String>,
 }
 
-/// Who would hold a statement up: running backups and DDL, and holders of locks on the tables or on everything.
+/// Sessions that would hold a statement up: running backups and DDL, and holders of locks on the tables or on everything.
 ///
 /// `metadata_lock_info` is a plugin; where it is loaded it names every holder. Otherwise long transactions count as
-/// holders, since nobody can know which tables they have touched, and so does whoever others wait for.
+/// holders, since it is unknown which tables they have touched, and so does whoever others wait for.
 async fn look(session: &mut Session, objects: &Objects) -> Result<Look, ClusterError> {
     let node = session.node().to_owned();
     let mut found = Vec::new();

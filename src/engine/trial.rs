@@ -12,7 +12,7 @@ use crate::verify::SYSTEM_DATABASES;
 /// How long one statement may take; on empty tables it takes milliseconds.
 pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
-/// A session in which nothing is replicated, and that waits for nobody.
+/// A session in which nothing is replicated, and that never waits for others.
 pub(super) async fn unreplicated(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = connector.session(node).await?;
     session.query("SET SESSION lock_wait_timeout = 1").await?;

@@ -84,7 +84,7 @@ impl Twin {
             wanted: BTreeSet::new(),
             settings: settings.clone(),
         };
-        // These two only tell.
+        // These two only describe the server; the query skips them.
         let sql = "SELECT schema_name FROM information_schema.schemata WHERE LOWER(schema_name) NOT IN \
                    ('information_schema', 'performance_schema')";
         for row in session.query(sql).await?.iter() {
@@ -283,7 +283,7 @@ impl Twin {
         Ok(likeness != Likeness::None)
     }
 
-    /// Runs a statement. What it needs and nobody mentioned, such as the sequence of a default, is copied when the server asks
+    /// Runs a statement. What it needs but was not listed, such as the sequence of a default, is copied when the server asks
     /// for it. `copying` while the session reads definitions, which the server itself has written.
     pub(super) async fn run(&self, session: &mut Session, sql: &str, copying: bool) -> Result<(), ClusterError> {
         let mut asked = BTreeSet::new();

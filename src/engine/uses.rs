@@ -1,4 +1,4 @@
-//! Who uses a table, a column or an index: objects in the server, and queries that were seen lately.
+//! What uses a table, a column or an index: objects in the server, and queries that were seen lately.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};

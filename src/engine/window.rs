@@ -51,7 +51,7 @@ impl Crew<'_> {
         statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
     }
 
-    /// Sets the value of the pass on every node, and reads it back. A run that only brings its node home does so on the
+    /// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
     /// nodes that it can reach: those are the ones to which rows go.
     pub(super) async fn open_window(&mut self, state: &State) -> Answer {
         let Some(setting) = self.window_setting(state.pass) else {

@@ -40,7 +40,7 @@ pub fn name_others(files: &mut [LintedFile]) {
 /// So many other files are named.
 const NAMED: usize = 4;
 
-/// Of many migrations nobody may know the columns that they change. The last one has that, where something can still be done. For people only:
+/// Many migrations may change unknown columns. This is reported on the last, which can still be edited. For people only:
 /// programs show each statement that may copy its table.
 pub fn fold_causes(files: &mut [LintedFile]) {
     type Cause = (&'static str, Severity);
@@ -121,7 +121,7 @@ fn replaced_on_the_way(files: &mut [LintedFile]) {
     }
     for file in files {
         file.findings.retain_mut(|finding| match foreign(finding).and_then(|word| seen.get_mut(word)) {
-            // Told before.
+            // Already reported.
             Some(0) => false,
             Some(files) => {
                 finding.message.push_str(&format!(

@@ -17,7 +17,7 @@ pub struct Context {
     pub version: Option<ServerVersion>,
     /// The tables as they are before the first file, from `--schema`.
     pub schema: Option<Catalog>,
-    /// There are other files, of which nobody knows whether they run between the schema and this one.
+    /// There are other files, and it is unknown whether they run between the schema and this one.
     pub among_others: bool,
     /// SQL is looked at in the same run.
     pub beside_sql: bool,

@@ -34,7 +34,7 @@ pub struct Cost {
 }
 
 impl Cost {
-    /// Whether every row is written anew.
+    /// Whether every row is rewritten.
     pub fn is_rebuild(&self) -> bool {
         self.moves == Moves::Rows
     }
@@ -86,7 +86,7 @@ pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>, profi
     if opaque || matches!(statement.body, Body::Opaque) {
         return None;
     }
-    // Of partitions an unknown table may have any.
+    // An unknown table may have any partitions.
     if before.table.is_none() && operations.iter().any(|operation| matches!(operation, Operation::Partition(_))) {
         let applied = Applied::default();
         let judgement = ddl::judge(statement, sql, &applied, profile);
@@ -253,7 +253,7 @@ fn kindest(statement: &Statement, sql: &str, earlier: &Earlier, settings: &Setti
         create.push_str("`schema lint id` BIGINT NOT NULL PRIMARY KEY, ");
     }
     create.push_str("`schema lint filler` INT");
-    // Of equal names the first counts.
+    // If a name repeats, the first counts.
     for (column, definition) in &guess.columns {
         if taken.insert(column.to_lowercase()) {
             // Writing to a string does not fail.
@@ -277,7 +277,7 @@ struct Guess<'a> {
     added: &'a HashSet<String>,
     /// Names, and definitions without them; of equal names the first counts.
     columns: Vec<(&'a str, String)>,
-    /// Definitions, each with a comma in front.
+    /// Definitions, each with a leading comma.
     keys: String,
     /// Options of the table that override earlier ones: the character set that the statement asks for.
     charset: String,
@@ -368,7 +368,7 @@ impl<'a> Guess<'a> {
         }
     }
 
-    /// The column after which a new one comes. Of it nothing else needs to be known, so any other guess counts more.
+    /// The column after which a new one comes. Only its existence matters, so any other guess counts more.
     fn neighbour(&mut self, operation: &'a Operation) {
         if let Operation::AddColumn { position: Some(ColumnPosition::After(name)), .. } = operation {
             self.column(name, "INT");

@@ -8,7 +8,7 @@ use crate::sql::{Lexer, Token, TokenKind, unquote};
 /// How many rows of its tables a statement changes, as far as its text shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// Some, or nobody knows how many.
+    /// Some, or an unknown number.
     Some,
     /// All that lack a value, or have another one than named: often most of them.
     Most,
@@ -217,7 +217,7 @@ impl Unit<'_> {
             Some(Dml { verb: Verb::Update, .. }) => {
                 let tokens = self.tokens();
                 let mut tables = self.tables_in(&tokens[..find_word(&tokens, self.sql, &["SET"])][1..]);
-                // Of joined tables those change whose columns are set.
+                // In a join, only the tables whose columns are set change.
                 if tables.len() > 1
                     && let Some(change) = crate::queries::change(self.sql, self.dialect)
                 {

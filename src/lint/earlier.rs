@@ -29,7 +29,7 @@ impl Written {
 }
 
 impl Columns {
-    /// Follows a statement, and says how the columns were that it writes anew. Whether it is `certain` to run decides
+    /// Follows a statement, and returns the old state of the columns that it redefines. Whether it is `certain` to run decides
     /// what is known after it.
     pub(super) fn follow(
         &mut self,

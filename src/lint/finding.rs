@@ -60,7 +60,7 @@ pub struct Edit {
     pub text: String,
 }
 
-/// What several rules speak of. Of one statement each of these is reported once, by the finding that says most about it.
+/// A problem that several rules detect. It is reported once per statement, by the finding that says most about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Problem {
     /// Every write of the cluster waits while the statement works on its table.

@@ -1,4 +1,4 @@
-//! What a finding is known by: it tells each from every other one of a run.
+//! The identity of a finding, unique within a run.
 
 use std::collections::BTreeMap;
 

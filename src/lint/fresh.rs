@@ -32,7 +32,7 @@ impl Script<'_> {
             if !other.literals().is_some_and(|values| values.iter().any(|(column, _)| is_it(column))) {
                 return false;
             }
-            // Of the rows with NULL it has to change all. What stands in a block may not run.
+            // It must change every row with NULL. A statement in a block may not run.
             let reach = other.reach(dml, &|_, column, value| value.is_none() && is_it(column));
             if reach.is_some_and(|(reach, tables)| reach == Reach::All && tables.len() == 1) && other.by == By::Itself {
                 let since =

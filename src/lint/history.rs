@@ -24,7 +24,7 @@ pub struct History {
     /// What is known of other tables.
     columns: Columns,
     unique: UniqueKeys,
-    /// Tables, in lower case, of which it is not certain how they are: what a server would refuse is not told of them.
+    /// Tables, in lower case, whose definition is uncertain: what a server would refuse is not reported for them.
     doubted: HashSet<String>,
     /// Any table may be such a one.
     any_doubted: bool,
@@ -73,7 +73,7 @@ impl From<Applied> for Followed {
 impl History {
     /// Before the first file.
     pub fn new(context: &Context) -> Self {
-        // Where there are several files, nobody knows which of them the schema has seen.
+        // Where there are several files, it is unknown which of them the schema has seen.
         let schema = context.schema.clone().filter(|_| !context.among_others);
         Self {
             catalog: schema.unwrap_or_else(|| Catalog::new(context.settings())),
@@ -111,7 +111,7 @@ impl History {
         self.piece.begin(path);
     }
 
-    /// Whether a table that nobody has seen may have something for which ADD COLUMN rebuilds it, as far as the files tell.
+    /// Whether an unknown table may have something for which ADD COLUMN rebuilds it, as far as the files show.
     pub(super) fn may_block_instant(&self, context: &Context) -> bool {
         self.blocks_instant || !context.among_others
     }
@@ -189,7 +189,7 @@ impl History {
         }
         if statement.by != By::Itself {
             if self.has_all(ast, database) {
-                // The condition that it stands behind asks for that, as a rule.
+                // The condition that guards it usually checks for that.
                 return Followed::default();
             }
             // Whether it runs depends on conditions, and of a text that is put together the names may be others.

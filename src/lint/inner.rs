@@ -1,7 +1,7 @@
 //! Statements that run although they stand inside of others: in blocks, in procedures that the file calls, and in texts that
 //! it prepares. A migration that may run twice often hides its ALTER TABLE there.
 //!
-//! Expressions are followed as far as they are made of texts, variables and parameters. Of IF and CASE every result counts,
+//! Expressions are followed as far as they are made of texts, variables and parameters. For IF and CASE every result counts,
 //! because any may come. A value that only the server knows is written as the name that it has in the file.
 
 use std::cell::OnceCell;

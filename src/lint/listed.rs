@@ -21,7 +21,7 @@ impl Listed {
     pub(super) fn follow(&mut self, unit: &Unit<'_>) {
         let Some(dml) = unit.dml().filter(|dml| dml.verb == Verb::Insert) else { return };
         let (table, lists) = (dml.table.name.value.to_lowercase(), unit.lists_rows(dml));
-        // Of a table that no file makes nobody knows who fills it.
+        // If no file creates the table, it is unknown what fills it.
         if self.copied.contains(&table) || lists && (unit.before.is_none() || self.tables.contains(&table)) {
             return;
         }

@@ -145,7 +145,7 @@ fn name_placeholders(migration: &Migration<'_>, findings: &mut [Finding]) {
         findings.iter_mut().for_each(|finding| (finding.fix, finding.instead) = (None, None));
     }
     let named = placeholders.into_iter().take(MOST_PLACEHOLDERS);
-    // Where the text has the same name itself, nobody can tell them apart.
+    // Where the text has the same name itself, the two cannot be told apart.
     let (unclear, clear): (Vec<_>, Vec<_>) = named.partition(|(name, _)| migration.text.contains(name));
     for finding in findings {
         for (name, _) in &unclear {
@@ -249,7 +249,7 @@ fn drop_ignored<'i>(
         .collect();
     let mut found = HashSet::new();
     findings.retain(|finding| {
-        // A comment in front of a procedure is about all that stands in it.
+        // A comment before a procedure applies to its whole body.
         let places = [script.unit_at(finding.span.start), script.own_at(finding.span.start)];
         let mut is_wanted = |rule| {
             let wanted = places.into_iter().flatten().find_map(|at| wanted.get(&(at, rule)));

@@ -18,7 +18,7 @@ pub enum Group {
     Galera,
     /// The file runs badly as a migration: half-way, twice, or on another version.
     Migration,
-    /// About the comments that tell the linter something.
+    /// About the comments that instruct the linter.
     Lint,
 }
 

@@ -93,7 +93,7 @@ impl<'a> Script<'a> {
         let mut listed = HashSet::new();
         let writes = |tag: &Range<usize>| migration.direction(tag.start) == Direction::Up;
         turn(&mut |history| {
-            // Nobody knows what a template writes.
+            // A template's output is unknown.
             if migration.unread().iter().any(writes) {
                 history.doubt_all();
             }
@@ -280,7 +280,7 @@ impl<'a> Script<'a> {
         clause_cost(&unit.ast, clause, unit.sql, unit.known(), &unit.profile)
     }
 
-    /// Whether the statement's table is known to be so small that even writing all of it anew is no stall. One that says what has
+    /// Whether the statement's table is known to be so small that even rewriting all of it is no stall. One that says what has
     /// run has a row or a few.
     pub fn is_small(&self, unit: &Unit<'_>) -> bool {
         if unit.ast.objects.first().is_some_and(|table| names_a_version(&table.name.value)) {
@@ -371,7 +371,7 @@ impl<'a> Script<'a> {
         let states = self.units[since..unit.moment.statement].iter().filter(|other| other.direction == unit.direction);
         let (Some(now), Some(after)) = (&unit.before, &unit.after) else {
             return match (clause.map(|clause| &clause.operation), &unit.ast.body) {
-                // Of a table that is not known only the name of the foreign key tells.
+                // For an unknown table, the foreign key's name is the only evidence.
                 (Some(Operation::AddForeignKey(key)), _) => key
                     .written_name()
                     .is_some_and(|name| states.chain([unit]).any(|other| drops_foreign_key(&other.ast, table, name))),
@@ -452,8 +452,8 @@ impl<'a> Script<'a> {
         self.column_by_charset(unit, &[1, 2, 3, 4]).is_some()
     }
 
-    /// The column of which the character set decides, where no file names it, whether every row is written anew: the column may get
-    /// another one, and a VARCHAR that grows is written anew where its length takes two bytes instead of one from then on. `widths`
+    /// The column of which the character set decides, where no file names it, whether every row is rewritten: the column may get
+    /// another one, and a VARCHAR that grows is rewritten where its length takes two bytes instead of one from then on. `widths`
     /// are the bytes that a character may take.
     pub(super) fn column_by_charset<'u>(&self, unit: &'u Unit<'_>, widths: &[u64]) -> Option<&'u Column> {
         let (before, after) = (unit.before.as_ref()?, unit.after.as_ref()?);

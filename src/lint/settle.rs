@@ -23,7 +23,7 @@ use crate::sql::LineIndex;
 /// A statement's number, and what is wrong with it.
 type Matter = (usize, Problem);
 
-/// Of the findings that are about the same problem of the same statement leaves one.
+/// Keeps one finding for each problem of a statement.
 pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
     let rank = |finding: &Finding| {
         let number = RULES.iter().position(|rule| rule.id == finding.rule);
@@ -52,7 +52,7 @@ pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
     });
 }
 
-/// Drops findings about problems that others tell along with their own. What was bad about the problem is bad about them.
+/// Drops findings whose problem another finding also reports. That finding inherits the severity.
 pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
     let mut told: HashMap<Matter, usize> = HashMap::new();
     for (index, finding) in findings.iter().enumerate() {
@@ -96,7 +96,7 @@ pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
     });
 }
 
-/// Of findings that say the same of several columns of a statement leaves the first, which names the others.
+/// Merges findings that say the same about several columns of a statement into the first, which names the others.
 pub(super) fn gather(script: &Script<'_>, findings: &mut Vec<Finding>) {
     let mut firsts: HashMap<(usize, &'static str, Severity), usize> = HashMap::new();
     let mut others: HashMap<usize, Vec<String>> = HashMap::new();
@@ -152,8 +152,8 @@ const LONGEST: usize = 10;
 /// Stands for those that are not.
 const LIKEWISE: &str = "-- the others in the same way";
 
-/// Of findings which only say that writes wait for a table, the one with the longest wait gets the places of the others. Says which
-/// ones are needless then. `same` is told that they differ in more than names.
+/// Among findings which only say that writes wait for a table, the one with the longest wait gets the places of the others. Returns which
+/// ones are needless then. `same` records that they differ in more than names.
 fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -> HashSet<usize> {
     let mut longest: HashMap<_, usize> = HashMap::new();
     let mut all = Vec::new();
@@ -184,7 +184,7 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
     needless
 }
 
-/// Of findings that say the same of several places, columns or tables leaves the first, which names the others. It has the
+/// Merges findings that say the same about several places, columns or tables into the first, which names the others. It has the
 /// questions and the rewrites of all.
 pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
     let mut firsts: HashMap<_, (usize, String)> = HashMap::new();
@@ -260,7 +260,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
             table.as_ref().map_or_else(|| format!("{word} {lines}"), |table| format!("{table} ({word} {lines})"))
         }));
     }
-    // Of rows that are lost each table must be named.
+    // Every table that loses rows must be named.
     let loses = RULES.iter().any(|rule| rule.id == finding.rule && rule.group == Group::Data);
     let most = if loses { usize::MAX } else { NAMED };
     let more = if places.len() > most { format!(", and {} others", places.len() - most) } else { String::new() };

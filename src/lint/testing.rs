@@ -6,7 +6,7 @@ use super::unit::Unit;
 use super::{Context, Finding, History, Settings, lint};
 use crate::migration::Migration;
 
-/// What is said about a migration of tables that `schema` defines; an empty text for tables that nobody knows.
+/// What is said about a migration of tables that `schema` defines; an empty text for unknown tables.
 pub(super) fn found(schema: &str, sql: &str) -> Vec<Finding> {
     let mut context = Context::default();
     if !schema.is_empty() {

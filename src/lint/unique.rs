@@ -90,7 +90,7 @@ impl UniqueKeys {
 fn add(keys: &mut HashMap<String, Unique>, key: &KeyDef, certain: bool) {
     let name = match key.key_type {
         KeyType::Primary => Some(PRIMARY.to_owned()),
-        // Of one without a name nobody knows what it is dropped by.
+        // For an unnamed key, the name to drop it by is unknown.
         KeyType::Unique => key.written_name().map(|name| name.value.to_lowercase()),
         _ => None,
     };

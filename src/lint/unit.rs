@@ -21,7 +21,7 @@ pub(super) enum Trust {
     /// What it is said to refuse it refuses.
     #[default]
     Certain,
-    /// It does if the files run in the order that their names tell, and no others between them.
+    /// It does if the files run in the order of their names, and no others between them.
     ByOrder,
     /// It would, but a file before has the same slip, and others come after this one: something repairs it on the way.
     Repaired,
@@ -75,7 +75,7 @@ pub struct Unit<'a> {
     pub before: Option<Arc<Table>>,
     /// The same table after it.
     pub after: Option<Arc<Table>>,
-    /// How columns were that it writes anew, where the table is not known.
+    /// The old state of the columns that it redefines, where the table is not known.
     pub(super) earlier: Earlier,
     /// The unique keys that files gave its table before it, where the table is not known.
     pub(super) unique: Vec<Unique>,

@@ -180,7 +180,7 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     /// The first place of that way that is not clear: a command for a client program, a statement that does not end, a
-    /// placeholder without a value, a mark that nobody knows, bytes that are no text.
+    /// placeholder without a value, an unknown mark, bytes that are no text.
     pub fn each(
         &self,
         wanted: Direction,
@@ -398,7 +398,7 @@ fn without_space(text: &str, dialect: Dialect) -> Vec<Range<usize>> {
         comment.then(|| start..start + line.len())
     };
     let mut found: Vec<Range<usize>> = Vec::new();
-    // A comment may hold an apostrophe, so reading begins anew after each.
+    // A comment may hold an apostrophe, so reading restarts after each.
     let (mut from, mut lexer) = (0, Lexer::new(text, dialect));
     let mut last = 0..0;
     for line in comment_lines(text).filter_map(glued) {

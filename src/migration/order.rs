@@ -126,7 +126,7 @@ struct Place {
     below: bool,
     /// Those of the folders that are versions, and its own.
     versions: Vec<Vec<u128>>,
-    /// The version stands in front.
+    /// The version comes first.
     leads: bool,
     /// The framework runs it after all versions, whenever it changed.
     again: bool,

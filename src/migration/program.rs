@@ -1,4 +1,4 @@
-//! Migrations that are written in another language than SQL. Nobody but their framework knows which statements they send, so
+//! Migrations that are written in another language than SQL. Only their framework knows which statements they send, so
 //! they are named, with the command that prints the SQL.
 
 /// A migration that is no SQL.

@@ -151,7 +151,7 @@ const OUR_SIGNS: &[&str] = &[
     "tinyint",
 ];
 
-/// Of a longer text only the beginning is read.
+/// Only this many bytes at the start of a text are read.
 const ENOUGH: usize = 64 * 1024;
 
 /// The system that a path names, where it is neither MariaDB nor MySQL. `path` has `/` between its parts.
@@ -306,7 +306,7 @@ mod tests {
             ("CREATE FUNCTION f() RETURNS trigger AS $$ BEGIN END $$ LANGUAGE plpgsql", Some("PostgreSQL")),
             ("PRAGMA foreign_keys=off;", Some("SQLite")),
             ("CREATE TABLE `t` (`a` Int64) ENGINE = ReplacingMergeTree ORDER BY (a);", Some("ClickHouse")),
-            // A mistake in a file for MariaDB is one, and must be told.
+            // A mistake in a file for MariaDB is a real mistake, and must be reported.
             ("CREATE TABLE z (id INTEGER PRIMARY KEY AUTOINCREMENT)", None),
             ("CREATE TABLE t (id BIGSERIAL, at TIMESTAMPTZ) ENGINE=InnoDB", None),
             ("SET sql_mode=ORACLE; ALTER TABLE t ADD v VARCHAR2(20), ADD n NUMBER(10)", None),

@@ -11,7 +11,7 @@ use crate::sql::{Dialect, Lexer, TokenKind};
 pub(super) struct Template {
     /// What is no SQL for MariaDB: the tags, and what they choose for others.
     pub(super) hidden: Vec<Range<usize>>,
-    /// Tags in the place of whole statements, which nobody knows before the template is run.
+    /// Tags in the place of whole statements, which are unknown until the template is run.
     pub(super) statements: Vec<Range<usize>>,
     /// The same within a statement: they are read as names.
     pub(super) names: Vec<Range<usize>>,
@@ -60,7 +60,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
             "else" | "elif" | "elsif" => {
                 let Some(choice) = open.last_mut() else { continue };
                 let branch = choice.from..tag.start;
-                // Of the parts of one statement only one can be read; statements may be looked at side by side.
+                // Within a statement only one branch can be read; statements may be looked at side by side.
                 choice.chosen |= !choice.hidden && !text[branch.clone()].contains(';');
                 if choice.hidden {
                     template.hidden.push(branch);

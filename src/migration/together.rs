@@ -1,4 +1,4 @@
-//! Which database system the files of a history are for. One server runs them all, so one file may tell it of the others.
+//! Which database system the files of a history are for. One server runs them all, so one file may decide it for the others.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Of several files for the same step the one that MariaDB runs: `x.mysql.up.sql` stands for `x.up.sql`, `mariadb/1.sql` for
+//! Picks the file that MariaDB runs among several for one step: `x.mysql.up.sql` stands for `x.up.sql`, `mariadb/1.sql` for
 //! `mysql/1.sql`, and `shop_mysql.sql` or `shop.sql` for `shop_oracle.sql`.
 
 use std::collections::HashSet;

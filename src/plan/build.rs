@@ -173,7 +173,7 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
         return decision(Method::Refuse, "rows-unread", text.to_owned());
     }
     let parts = draft.rows.as_ref().and_then(|rows| rows.parts.as_ref());
-    // Of a small table that is joined with a large one, a few rows may give all rows of the other.
+    // When a small table is joined with a large one, a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
     let others = draft.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
@@ -275,7 +275,7 @@ fn split(draft: &Draft, size: Size, situation: &Situation<'_>) -> Option<Split> 
         .collect();
     let stall_seconds = statements.iter().map(|part| part.stall_seconds).sum::<Option<f64>>();
     let whole_stall_seconds = node_seconds(&draft.job, size, situation);
-    // Of an unknown size the algorithms tell enough.
+    // If the size is unknown, comparing the algorithms is enough.
     let gains = stall_seconds.zip(whole_stall_seconds).is_none_or(|(parts, whole)| parts < CLEARLY * whole);
     gains.then_some(Split { statements, stall_seconds, whole_stall_seconds })
 }
@@ -396,7 +396,7 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
         Rolling::Offline => 3,
     };
     let (stall, total) = match method {
-        // A node aside stalls nobody.
+        // A drained node stalls no client.
         Method::Rsu => (Some(0.0), seconds.map(|ddl| roll_seconds(ddl, nodes, &situation.rates, situation.policy))),
         Method::NewColumn => {
             let swap = Job::default().overhead(&situation.rates.costs);

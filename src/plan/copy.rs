@@ -306,7 +306,7 @@ fn objection(operation: &Operation) -> Option<Objection> {
              of its own, which changes definitions only."
         }
         Operation::AddColumn { column, .. } if column.auto_increment => {
-            "The numbers would be given in the order of the copy, and anew to rows that are written meanwhile."
+            "The numbers would be given in the order of the copy, and again to rows that are written meanwhile."
         }
         Operation::AddColumn { column, .. } if column.references.is_some() => {
             "Rows without a parent are left out of the copy without an error; add the foreign key afterwards."
@@ -322,7 +322,7 @@ fn objection(operation: &Operation) -> Option<Objection> {
         | Operation::AddPeriod { .. }
         | Operation::DropPeriod { .. } => "A copy through triggers does not keep a table's history.",
         Operation::DiscardTablespace | Operation::ImportTablespace => "It concerns the table's own files.",
-        Operation::Partition(_) => "It concerns partitions of the table that is there; the copy is filled anew.",
+        Operation::Partition(_) => "It concerns partitions of the existing table; the copy is filled from scratch.",
         Operation::Keys(_) => "It only concerns a table that is there already.",
         Operation::Opaque => "A clause was not understood, so it is unknown whether a copy is possible.",
         _ => return None,

@@ -550,7 +550,7 @@ mod tests {
         let accepted: &[&str] = &["single-writer"];
         check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");
         check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
-        // Who may make no triggers is asked as before.
+        // If the account may not create triggers, consent is still required.
         let unguardable = Some(reason("no-guards", "The account lacks TRIGGER."));
         check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         let forbid = vec![Way::Guards];

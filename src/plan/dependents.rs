@@ -1,6 +1,6 @@
 //! Views, triggers, routines and events that fail after a plan, because they name what it takes away.
 //!
-//! Looked at is what stands at the end: an object that a later statement makes anew, or drops, is judged by that.
+//! Only the final state is checked: an object that a later statement recreates, or drops, is judged by that.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(super) fn takes(tree: &Statement, sql: &str) -> bool {
         _ => {}
     }
     match tree.kind {
-        // Without a tree it is a clause that nobody knows.
+        // Without a tree it is an unknown clause.
         K::AlterTable
         | K::DropIndex
         | K::CreateIndex
@@ -177,7 +177,7 @@ impl Follower {
         }
     }
 
-    /// The same for a table that nobody knows.
+    /// The same for an unknown table.
     fn by_clauses(&mut self, name: &TableName, tree: &Statement, index: usize) {
         let gone = tree.operations().into_iter().filter_map(|operation| match operation {
             Operation::DropColumn { name: column, .. } | Operation::RenameColumn { from: column, .. } => {

@@ -40,7 +40,7 @@ pub struct Draft {
     pub homeless: Option<String>,
     /// The tables that it concerns, those whose database is known.
     pub tables: Vec<TableName>,
-    /// The tables of today in which the rows are that it works on; `None` when it works on none, or nobody knows.
+    /// The tables of today in which the rows are that it works on; `None` when it works on none, or they are unknown.
     pub weighs: Option<Vec<TableName>>,
     /// The databases that it drops.
     pub drops: Vec<String>,

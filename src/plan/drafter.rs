@@ -74,7 +74,7 @@ impl Drafter<'_> {
     }
 }
 
-/// Of a call, a block or a prepared text that was followed.
+/// The explanation for a call, a block or a prepared text that was followed.
 const CHANGES_NOTHING: &str =
     "It changes nothing by itself here: no condition in it holds, or others run what it prepares.";
 

@@ -1,7 +1,7 @@
 //! What a statement will cost, in seconds: its job, the table's size, and rates, nothing else.
 //!
 //! The stall of a TOI statement is the time of the slowest node, because a node holds its commit monitor for the
-//! whole statement (measured on 10.11.19). A roll stalls nobody; its price is time.
+//! whole statement (measured on 10.11.19). A roll stalls no client; its price is time.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ const REMOVAL: f64 = 0.5e-9;
 const SLACK: u64 = 8_000_000;
 
 /// By how much a file is larger than the statistics say before they are taken for old: a dropped index and an interrupted
-/// change leave room in a file, and InnoDB counts anew when a tenth of the rows have changed.
+/// change leave room in a file, and InnoDB recounts when a tenth of the rows have changed.
 const OLD: f64 = 2.5;
 
 /// Bytes of a row, keys included, where statistics are so old that they count hardly any.
@@ -176,7 +176,7 @@ pub fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy: &Poli
     let drain = policy.drain_timeout.min(Duration::from_secs(1)).as_secs_f64();
     let catch_up = ddl_seconds / (rates.catch_up - 1.0).max(0.5);
     let nodes = nodes.max(1) as f64;
-    // Nobody waits for the last node to settle.
+    // The run does not wait for the last node to settle.
     nodes * (drain + ddl_seconds + catch_up) + (nodes - 1.0) * policy.settle.as_secs_f64()
 }
 

@@ -364,7 +364,7 @@ pub struct TableFacts {
     pub create_options: String,
     /// How many partitions; 0 when not partitioned.
     pub partitions: u64,
-    /// Rows and bytes of each partition, from the statistics, by its name in lower case. Empty where nobody asked.
+    /// Rows and bytes of each partition, from the statistics, by its name in lower case. Empty if not queried.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_partition: BTreeMap<String, (u64, u64)>,
     /// The tables that this table's foreign keys refer to.

@@ -12,7 +12,7 @@ pub enum Labour {
     Nothing,
     /// They are read, and keys are built.
     Keys,
-    /// They are written anew inside InnoDB, and sorted keys with them.
+    /// They are rewritten inside InnoDB, and sorted keys with them.
     Rebuild,
     /// They are put one by one into a new table and into each of its keys.
     Copy,
@@ -59,7 +59,7 @@ impl Job {
         Self { labour, keys: 1, key_bytes: USUAL_LENGTH, ..Self::default() }
     }
 
-    /// The job of a statement that was judged on these tables. Of an unknown table the keys that the text names count.
+    /// The job of a statement that was judged on these tables. For an unknown table, the keys that the text names count.
     pub fn of(statement: &Statement, applied: &Applied, judgement: &Judgement) -> Self {
         let labour = match judgement.moves {
             Moves::Nothing => {
@@ -80,7 +80,7 @@ impl Job {
             return Self { labour, keys, key_bytes: u64::from(keys) * USUAL_LENGTH, ..Self::default() };
         };
         let before = applied.before.as_deref();
-        // A key is built anew where its letters get another order.
+        // A key is rebuilt where its letters get another order.
         let sorts_alike = |before: &Table, key: &Key| {
             let order = |column: &Column| (column.data_type.charset.clone(), column.data_type.collation.clone());
             columns(key, after)

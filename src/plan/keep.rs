@@ -61,7 +61,7 @@ impl Keeping {
     }
 }
 
-/// Finds what can be kept of what the drafts drop, by what the tables tell. `before` is what is known of them before the first
+/// Finds what can be kept of what the drafts drop, judging by the tables. `before` is what is known of them before the first
 /// statement, `facts` what the nodes say.
 pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, TableFacts>, term: Term) -> Keeping {
     let dialect = before.settings.dialect;

@@ -27,7 +27,7 @@ const STAYS: &[(&str, &str)] = &[
     ("time_zone", IN_ITS_OWN),
 ];
 
-/// Of settings that the plan writes before a statement that has no SET STATEMENT.
+/// Advice about settings that the plan writes before a statement that has no SET STATEMENT.
 const IN_ITS_OWN: &str = "Write it into the SET STATEMENT that the statement begins with.";
 
 /// The settings in force that the other nodes do not have.

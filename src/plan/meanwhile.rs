@@ -1,7 +1,7 @@
 //! Many rows are changed in parts, and clients write meanwhile. A schema change that rests on these rows, or takes away what they
 //! were made from, needs what has been written since.
 //!
-//! Columns that the migration has made are known to no client, so each row can have them made anew: all UPDATEs that have set them
+//! Columns that the migration has made are known to no client, so each row can have them recomputed: all UPDATEs that have set them
 //! are done again, in one statement, on the row as it is now. In columns that clients write, too, only NULL is filled.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,14 +49,14 @@ struct Made {
 #[derive(Clone, Debug)]
 struct Wrote {
     statement: usize,
-    /// `None`: nobody knows what it does.
+    /// `None`: its effect is unknown.
     verb: Option<Verb>,
     /// The tables that it changes.
     tables: Vec<TableName>,
     /// The columns that an UPDATE sets, in lower case. Empty: any.
     sets: BTreeSet<String>,
     reads: Uses,
-    /// Of an UPDATE that can be done again.
+    /// Set for an UPDATE that can be repeated.
     step: Option<Step>,
     /// What it runs with.
     session: (Vec<String>, Option<String>, Dialect),
@@ -122,7 +122,7 @@ impl History {
         Self { today, written: BTreeMap::new(), changes: Vec::new(), made: BTreeMap::new() }
     }
 
-    /// Whether clients may write there. A name that is given anew may be one that they use.
+    /// Whether clients may write there. A name that is reassigned may be one that they use.
     fn is_theirs(&self, table: &TableName, column: Option<&str>) -> bool {
         let table = self.written.get(table).unwrap_or(table);
         match self.today.table(Some(&table.database), &table.table) {
@@ -183,7 +183,7 @@ impl History {
         };
         let whole = |table: TableName, for_good: bool| Gone { table, column: None, for_good };
         let moved = |from: Option<TableName>, to: Option<TableName>| {
-            // Who took the new name before has lost it; so has who had it when the migration began.
+            // Any table that held the new name, earlier in the migration or at its start, has lost it.
             let from = from.map(|from| whole(from.clone(), is_there(after, &from)));
             from.into_iter().chain(to.map(|to| whole(to, true)))
         };
@@ -316,7 +316,7 @@ impl History {
             seen.extend(chain);
         }
         let copies = |wrote: &Wrote| {
-            // Who copies whole rows while only columns go makes a backup.
+            // A copy of whole rows is a backup if only columns are dropped.
             let named = |gone: &&&Gone| match &gone.column {
                 Some(column) => wrote.reads.of(&Thing::column(&gone.table, column)) != Some(Use::All),
                 None => true,

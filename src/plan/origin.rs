@@ -19,12 +19,12 @@ pub enum Rows {
     Among(Vec<TableName>),
     /// The plan makes the table, and fills it from these.
     Copied(Vec<TableName>),
-    /// Nobody knows: they come from a query that could not be read.
+    /// Unknown: they come from a query that could not be read.
     Unknown,
 }
 
 impl Rows {
-    /// The tables in which they are; `None` when nobody knows.
+    /// The tables in which they are; `None` when unknown.
     pub fn tables(&self) -> Option<Vec<TableName>> {
         match self {
             Self::In(name, _) => Some(vec![name.clone()]),

@@ -52,7 +52,7 @@ impl Cost {
         self.row * rows + self.byte * bytes
     }
 
-    /// The cost that two measurements on tables of different shape agree on, never negative. Of each the rows, the
+    /// The cost that two measurements on tables of different shape agree on, never negative. Each holds the rows, the
     /// bytes and the seconds.
     fn fit(one: (f64, f64, f64), other: (f64, f64, f64)) -> Self {
         let determinant = one.0 * other.1 - other.0 * one.1;
@@ -143,7 +143,7 @@ impl Timings {
     /// Bytes of the text in the keyed columns.
     pub const TEXT: u32 = 40;
 
-    /// Of each timing the median of the rounds.
+    /// The median of each timing over the rounds.
     pub fn median(rounds: &[Self]) -> Self {
         let median = |pick: &dyn Fn(&Self) -> Timing| {
             let mut all: Vec<Timing> = rounds.iter().map(pick).collect();
@@ -196,7 +196,7 @@ impl Timings {
 pub struct Rates {
     /// What each kind of work costs.
     pub costs: Costs,
-    /// By how much past runs took longer than `costs` says: building keys, rebuilding, copying. Where none told, what is
+    /// By how much past runs took longer than `costs` says: building keys, rebuilding, copying. Without such data, what is
     /// usual after a calibration, and 1 for the defaults.
     pub factors: [f64; 3],
     /// Write sets that a node which fell behind applies, relative to the rate at which the others commit them: a

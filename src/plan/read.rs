@@ -368,7 +368,7 @@ impl<'c> Reader<'c> {
         is_changed: bool,
     ) -> (Vec<DataCheck>, Vec<LateCheck>) {
         let (tree, home) = (written.tree, written.home());
-        // Nobody knows which table that would be.
+        // The table cannot be determined.
         if home.is_none() {
             return Default::default();
         }

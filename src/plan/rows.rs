@@ -76,7 +76,7 @@ impl Transactions {
         }
     }
 
-    /// Why a row change cannot run: it uses a value that would be computed anew, on rows or tables that have changed since.
+    /// Why a row change cannot run: it uses a value that would be recomputed, on rows or tables that have changed since.
     pub(super) fn objection(&self, text: &str, dialect: Dialect) -> Option<Reason> {
         let used = variables(text, dialect);
         let name = self.stale.iter().find(|name| used.contains(*name))?;
@@ -112,7 +112,7 @@ pub(super) fn divided(
         let database = written.as_deref().or(database)?;
         Some((TableName::new(database, table), catalog.table(Some(database), table).table()?.clone()))
     };
-    // Behind a view may be anything, the same table too.
+    // A view may read anything, including the same table.
     if let Some((_, other)) = change.named.iter().find(|name| known(name).is_none()) {
         return Err(format!("`{other}` is no table that is known"));
     }

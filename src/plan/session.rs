@@ -421,7 +421,7 @@ fn setting_refused(text: impl Into<String>) -> Reason {
 }
 
 /// A client sends all that stands between two delimiters at once, and a server runs one statement after the other: those
-/// after the first would be judged by nobody.
+/// after the first would go unchecked.
 fn several(text: &str, dialect: Dialect) -> Option<Reason> {
     let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
     (count > 1).then(|| Reason {

@@ -37,8 +37,8 @@ fn always_shows(operation: &Operation) -> bool {
     }
 }
 
-/// Whether the statement may be sent again when nobody knows whether it ran, and no definition shows it. Rows thrown away
-/// twice, names swapped back or a sequence begun anew are no small thing, so only definitions and maintenance count.
+/// Whether the statement may be sent again when it is unknown whether it ran, and no definition shows it. Rows thrown away
+/// twice, names swapped back or a sequence restarted are no small thing, so only definitions and maintenance count.
 pub(super) fn repeatable(tree: &Statement) -> bool {
     const HEADS: &[&str] = &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
     let once = match &tree.body {

@@ -518,7 +518,7 @@ pub struct Destroyed {
     /// What.
     #[serde(flatten)]
     pub loss: Loss,
-    /// Rows that are lost, or lose a value, from the statistics; `None` where nobody knows.
+    /// Rows that are lost, or lose a value, from the statistics; `None` where unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rows: Option<u64>,
     /// Bytes of them.

@@ -37,10 +37,10 @@ pub struct Step {
     dialect: Dialect,
 }
 
-/// A column that is made anew.
+/// A column that is recomputed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// What rows hold in which no step has set it, as a literal. `None`: nobody knows.
+    /// What rows hold in which no step has set it, as a literal. `None`: unknown.
     pub begun: Option<String>,
     /// How its values change on their way into it.
     pub kind: Kind,
@@ -55,7 +55,7 @@ pub enum Kind {
     Number(String),
     /// As it was written.
     Text,
-    /// Only whether it is NULL can be told.
+    /// Only whether it is NULL can be determined.
     Other,
 }
 
@@ -68,7 +68,7 @@ struct Value {
     is_volatile: bool,
     /// It is a literal other than NULL.
     is_fixed: bool,
-    /// Of a condition: the columns that must be NULL.
+    /// For a condition: the columns that must be NULL.
     nulls: Vec<String>,
 }
 
@@ -369,10 +369,10 @@ impl Visitor for Reader<'_> {
     }
 }
 
-/// The columns that are made anew, by their names in lower case.
+/// The columns that are recomputed, by their names in lower case.
 pub type Targets = BTreeMap<String, Target>;
 
-/// What columns hold, as expressions over the row. `None`: nobody knows.
+/// What columns hold, as expressions over the row. `None`: unknown.
 type Holds = BTreeMap<String, Option<String>>;
 
 fn begin(targets: &Targets) -> Holds {
@@ -423,7 +423,7 @@ pub fn again(steps: &[&Step], targets: &Targets, gap: Option<&str>) -> Option<St
             }
             let mut held = Some(format!("({new})"));
             if let Some(condition) = &step.condition {
-                // A row that meets no condition keeps what it has where nobody knows what it began with.
+                // A row that meets no condition keeps what it has where its initial value is unknown.
                 let kept = gets.get(column).or(target.begun.as_ref()).unwrap_or(&name).clone();
                 if target.kind == Kind::Text && kept != "NULL" {
                     // Beside a text the server cuts the digits of a quotient, and beside a number it adds some.
@@ -568,7 +568,7 @@ mod tests {
             (&[("a", "'x'")], &["UPDATE t SET a = 'N/A' WHERE b = 1"], "`a` = (IF(b = 1, CONCAT('N/A'), 'x'))"),
             // A column of this name, and no function.
             (&[("a", "NULL")], &["UPDATE t SET a = user"], "`a` = (user)"),
-            // Nobody knows what the rows began with, and no step asks.
+            // The rows' initial values are unknown, and no step asks.
             (&[("a", "?")], &["UPDATE t SET a = b WHERE c = 1"], "`a` = (IF(c = 1, CONCAT(b), `a`))"),
             (
                 &[("a", "b")],
@@ -586,7 +586,7 @@ mod tests {
     #[test]
     fn what_cannot_be_written_is_not() {
         for (targets, sql) in [
-            // Nobody knows what the rows began with.
+            // The rows' initial values are unknown.
             (&[("a", "?")][..], &["UPDATE t SET a = b WHERE a = 1"][..]),
             (&[("a", "?")], &["UPDATE t SET a = COALESCE(a, b)"]),
             (&[("a", "b")], &["UPDATE t SET a = b", "UPDATE t SET a = 1 WHERE a = 2"]),

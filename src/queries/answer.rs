@@ -1,4 +1,4 @@
-//! Who uses a thing: the whole answer.
+//! The users of a thing: the whole answer.
 
 use serde::Serialize;
 
@@ -55,7 +55,7 @@ pub struct Counter {
     pub since: Option<i64>,
 }
 
-/// Who uses a thing.
+/// The users of a thing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// What was asked for, with its database.

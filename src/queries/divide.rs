@@ -46,7 +46,7 @@ impl Joined {
     }
 }
 
-/// Of an INSERT or a REPLACE. `each`: nothing in it gathers rows.
+/// How to divide an INSERT or a REPLACE. `each`: nothing in it gathers rows.
 pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, Whole> {
     let Some(source) = insert.source.as_deref().filter(|source| !matches!(*source.body, SetExpr::Values(_))) else {
         return Err(LISTS);
@@ -57,7 +57,7 @@ pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, Whole> {
     first_table(source).filter(|_| each).map(|by| by.divides(Vec::new())).ok_or(GROUPS)
 }
 
-/// Of an UPDATE, and the tables that change.
+/// How to divide an UPDATE, and the tables that change.
 pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, Whole>) {
     let list = std::slice::from_ref(&update.table);
     let tables = joined_tables(list);
@@ -78,7 +78,7 @@ pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, Whole>) {
     (changed, divisible)
 }
 
-/// Of a DELETE, and the tables that lose rows.
+/// How to divide a DELETE, and the tables that lose rows.
 pub(super) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, Whole>) {
     let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
     let tables = joined_tables(from);
@@ -127,7 +127,7 @@ fn changed(one: Option<&Joined>, all: &[Joined]) -> Vec<Name> {
     one.map_or_else(|| all.iter().map(|table| table.name.clone()).collect(), |one| vec![one.name.clone()])
 }
 
-/// Whether no query stands among the tables: it would run anew for each part.
+/// Whether no query stands among the tables: it would run again for each part.
 fn holds_no_query(list: &[TableWithJoins]) -> bool {
     let count: usize = list.iter().map(|table| 1 + table.joins.len()).sum();
     joined_tables(list).len() == count

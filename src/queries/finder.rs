@@ -1,4 +1,4 @@
-//! Who of many queries uses a thing.
+//! Finds which of many queries uses a thing.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;

@@ -18,7 +18,7 @@ pub struct Seen {
     pub last: Option<i64>,
 }
 
-/// More of one statement is not kept: what it names stands further in front.
+/// A statement is truncated to this length: the names that it uses come earlier.
 const LONGEST: usize = 1 << 20;
 
 /// Reads lines of any of these files.

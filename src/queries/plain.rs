@@ -144,7 +144,7 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
             pieces.pop();
         }
         let value = matches!(token.kind, TokenKind::String | TokenKind::Number | TokenKind::Variable) || text == "?";
-        // Of a list of values the first one stands for all.
+        // In a list of values, the first one stands for all.
         if value && matches!(&pieces[..], [.., before, comma] if before.value && comma.text == ",") {
             pieces.pop();
             continue;

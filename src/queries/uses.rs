@@ -606,7 +606,7 @@ impl Visitor for Resolver<'_> {
             }
             TableFactor::Derived { lateral, .. } => {
                 self.scopes.push(Scope { closed: !lateral, ..Scope::default() });
-                // Who reads the subquery names what he needs of it.
+                // The outer query names the columns that it needs from the subquery.
                 self.next = Some(Stars::Read);
             }
             _ => {}

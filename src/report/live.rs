@@ -200,14 +200,14 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
     let mut rate = chart("writes");
     for Pulse(writes, commit, ..) in shown() {
         let (sign, style) = match *writes {
-            // Nobody writes; or nobody can.
+            // No client writes, or none can.
             0 if *commit < STALL => (' ', PLAIN),
             0 => (if screen.unicode { '×' } else { 'x' }, colour(AnsiColor::Red)),
             writes => (sign(writes, most), colour(AnsiColor::Green)),
         };
         rate = rate.add(style, &sign.to_string());
     }
-    // What nobody notices stays low.
+    // Delays too short to notice are drawn low.
     let longest = board.pulse.iter().map(|pulse| pulse.1).max().unwrap_or(0).max(STALL / 2);
     let mut time = chart("commit");
     for Pulse(_, commit, ..) in shown() {
@@ -217,7 +217,7 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
         |line: Line, value: String, bad: bool| line.add(if bad { colour(AnsiColor::Yellow) } else { PLAIN }, &value);
     let held = figure(label("queue"), queue.to_string(), queue > 100).add(DIM, "  flow control ");
     let held = figure(held, format!("{} %", paused / 10), paused > 20);
-    // Nobody has measured anything yet.
+    // Nothing has been measured yet.
     let writes = if board.pulse.is_empty() { "-".to_owned() } else { format!("{writes}/s") };
     let rate = rate.add(PLAIN, &format!(" {writes}")).text;
     [rate, time.add(PLAIN, &format!(" {}", seconds(commit as f64 / 1e3))).text, held.text]

@@ -32,7 +32,7 @@ pub struct Story {
     pub state: String,
     /// What it does, in a line.
     pub title: String,
-    /// Who ran it, and from where.
+    /// The user who ran it, and from where.
     pub holder: String,
     /// The cluster, in words.
     pub cluster: String,
@@ -46,7 +46,7 @@ pub struct Story {
     pub summary: Value,
     /// Its record. A run of an older version has none.
     pub chunks: Vec<Chunk>,
-    /// What its steps tell, where there is no record.
+    /// What its steps show, where there is no record.
     pub notes: Vec<Note>,
     /// The time at which the page is written.
     pub now: f64,

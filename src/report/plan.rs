@@ -103,7 +103,7 @@ fn totals(plan: &Plan) -> String {
 
 /// What a calibration has measured, in a line.
 pub fn calibration(costs: &Costs) -> String {
-    // Of a row of usual length, with one key.
+    // For a row of usual length, with one key.
     let rate = |seconds: f64| 100.0 / seconds.max(1e-12) / 1e6;
     let key = costs.key.of(1.0, 4.0);
     format!(
@@ -218,7 +218,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     };
     if mixes {
         for condition in &statement.rsu.conditions {
-            // Triggers keep those that nobody was asked for.
+            // Triggers enforce the conditions that the user was not asked to accept.
             let asked = statement.guards.is_none() || statement.conditions.contains(condition);
             item(page, style, if asked { "holds while" } else { "guarded" }, &condition.code, &condition.text);
         }

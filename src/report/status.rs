@@ -22,7 +22,7 @@ pub struct Status {
     pub balancers: Vec<BalancerStatus>,
     /// The run that is open, as the journal has it; the reason when the journal could not be read.
     pub run: Seen<Option<OpenRun>>,
-    /// What was dropped and is kept; the reason where no node told.
+    /// What was dropped and is kept; the reason where no node answered.
     pub kept: Seen<Vec<Kept>>,
     /// When all that was seen.
     pub at: Timestamp,
@@ -276,7 +276,7 @@ pub fn human(status: &Status, style: Style) -> String {
             let step = run.last_step.as_ref().map_or_else(String::new, |step| format!("; last step: {step}"));
             let _ = writeln!(out, "Run {} has begun at {} UTC{step}.", run.run, run.started);
         }
-        // Where no node answers, nobody can read the journal either.
+        // Where no node answers, the journal cannot be read either.
         Err(_) if status.seen().next().is_none() => {}
         Err(why) => {
             let _ = writeln!(out, "{} the journal: {why}", style.bad("not seen:"));

@@ -147,7 +147,7 @@ fn is_plain(tone: &Tone) -> bool {
 /// A part of what a run has written down: notes, and how the cluster did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Chunk {
-    /// Who ran it, from where. Only the first part of each process says so.
+    /// The user who ran it, and from where. Only the first part of each process says so.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
     /// What happened.

@@ -74,7 +74,7 @@ impl<T> Doing<T> for std::result::Result<T, nix::errno::Errno> {
     }
 }
 
-/// For [`Error::Process`]: the last lines of a log that tell of an error, or its last lines at all.
+/// For [`Error::Process`]: the last lines of a log that report an error, or its last lines at all.
 pub(super) fn log_tail(log: &Path) -> String {
     let Ok(text) = std::fs::read(log) else { return String::new() };
     let text = String::from_utf8_lossy(&text);

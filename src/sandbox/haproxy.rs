@@ -151,7 +151,7 @@ impl Haproxy {
         }
     }
 
-    /// Reads its configuration anew: a new worker takes over, the old one ends once its sessions have.
+    /// Reloads its configuration: a new worker takes over, the old one ends once its sessions have.
     ///
     /// # Errors
     /// It does not run, or no new worker answers within twenty seconds.
@@ -162,7 +162,7 @@ impl Haproxy {
             files::write(&self.state_file(), &states)?;
         }
         let before = self.worker().await?;
-        // A master that is just starting its programs anew can miss a signal, so it gets the signal again.
+        // A master that is just restarting its programs can miss a signal, so it gets the signal again.
         for _ in 0..4 {
             process.signal(Signal::SIGUSR2)?;
             let again = Instant::now() + Duration::from_secs(5);

@@ -152,7 +152,7 @@ pub(super) fn marked(id: &str) -> Vec<Process> {
 pub(super) fn end_all(id: &str, known: &[Process]) -> Vec<i32> {
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
-        // Looked for anew each time: a script that is being ended may just have started another.
+        // Looked for again each time: a script that is being ended may just have started another.
         let mut seen = HashSet::new();
         let left: Vec<Process> = marked(id)
             .into_iter()

@@ -35,7 +35,7 @@ enum Program {
     Package,
 }
 
-/// How far the words in front of a body were read.
+/// How far the words before a body were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Head {
     /// Nothing was read yet.
@@ -84,7 +84,7 @@ pub(super) struct Blocks {
     at: At,
     /// The next word is a name, whatever it looks like.
     name_follows: bool,
-    /// Open parentheses in front of a body.
+    /// Open parentheses before a body.
     parentheses: usize,
 }
 
@@ -109,7 +109,7 @@ impl Blocks {
         self.open.len()
     }
 
-    /// Whether the words in front of the body were read.
+    /// Whether the words before the body were read.
     pub(super) fn is_in_body(&self) -> bool {
         self.head == Head::Body
     }

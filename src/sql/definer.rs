@@ -1,4 +1,4 @@
-//! Who owns what a statement makes.
+//! The owner of what a statement makes.
 
 use super::{Dialect, Token, replaced, tokens};
 

@@ -76,7 +76,7 @@ const fn is_space(byte: u8) -> bool {
 }
 
 impl<'a> Lexer<'a> {
-    /// Reads `text` from its beginning. Of a text beyond 4 GiB, more than any server takes, only the beginning.
+    /// Reads `text` from its beginning. Ignores anything beyond 4 GiB, which is more than any server accepts.
     pub fn new(text: &'a str, dialect: Dialect) -> Self {
         let bytes = text.as_bytes();
         let bytes = &bytes[..bytes.len().min(u32::MAX as usize)];

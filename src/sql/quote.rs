@@ -30,7 +30,7 @@ pub fn quote_text(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// A text that the server reads in the same way under every `sql_mode`, and that nobody can read.
+/// A text that the server reads in the same way under every `sql_mode`, and that is not human-readable.
 pub fn hex_text(text: &str) -> String {
     let digits: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
     format!("_utf8mb4 x'{digits}'")

@@ -39,7 +39,7 @@ fn has_secret_variable(sql: &str) -> bool {
 }
 
 /// The text for people, logs and events: where it may hold a secret, it is left out from the first quote after the
-/// telling word to the last quote of the statement, so that no `sql_mode` decides where a string ends.
+/// sensitive keyword to the last quote of the statement, so that no `sql_mode` decides where a string ends.
 pub fn without_secrets(sql: &str) -> Cow<'_, str> {
     match may_hold_secret(sql).then(|| quoted_secret(sql)).flatten() {
         Some(place) => Cow::Owned(format!("{}'***'{}", &sql[..place.start], &sql[place.end..])),
@@ -93,7 +93,7 @@ pub fn starred(lines: &str) -> Cow<'_, str> {
     }
 }
 
-/// From the first quote after a telling word to the last one.
+/// From the first quote after a sensitive keyword to the last one.
 fn quoted_secret(sql: &str) -> Option<Range<usize>> {
     let quotes = ['\'', '"'];
     let upper = sql.to_ascii_uppercase();

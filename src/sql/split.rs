@@ -10,7 +10,7 @@ use super::lexer::{Lexer, Token, TokenKind, unquote};
 use super::position::{LineIndex, Position};
 use super::statement::{ClientCommand, Statement};
 
-/// A file that was read. It holds no pieces: they are read anew each time they are asked for, so that a file of any
+/// A file that was read. It holds no pieces: they are read again each time they are asked for, so that a file of any
 /// size takes no memory besides its own.
 #[derive(Clone, Debug)]
 pub struct Script<'a> {

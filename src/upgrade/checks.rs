@@ -47,7 +47,7 @@ fn nodes_healthy(subject: &Subject) -> Check {
     let mut faults = faults(subject.nodes, except);
     faults.retain(|fault| fault.check != MEMBERSHIP);
     if !faults.is_empty() {
-        // A node that cannot be asked may be healthy; nobody knows.
+        // A node that cannot be asked may be healthy; its state is unknown.
         let unseen = faults.iter().any(|fault| fault.verdict == Verdict::Unseen);
         let finding = if unseen { Finding::Unknown } else { Finding::Refuse };
         return Check::new(code, finding, format!("{} Every node must be a healthy member first.", sentences(&faults)));

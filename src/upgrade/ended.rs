@@ -12,7 +12,7 @@ pub enum Process {
     Lives,
     /// It is not there any more.
     Gone,
-    /// The host does not show processes, or nobody knows which one it was.
+    /// The host does not show processes, or it is unknown which one it was.
     Unseen,
 }
 

@@ -10,7 +10,7 @@ const fn v(major: u16, minor: u16, patch: u16) -> ServerVersion {
     ServerVersion::new(major, minor, patch)
 }
 
-/// Who must run a broken version for the trouble to come.
+/// Which node must run an affected version for the problem to occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Who {
     /// The nodes that are not upgraded yet: they live through the whole upgrade as they are.

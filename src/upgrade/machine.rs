@@ -1,7 +1,7 @@
 //! The order in which the dangerous things happen: (state, event) to (state, effect), without any I/O.
 //!
 //! The machine asks for one effect at a time. Before each step it asks that the intent be recorded, after it the
-//! outcome, so that a program killed at any instant leaves behind how far it had come. [`Machine::resume`] takes
+//! outcome, so that a program killed at any instant has recorded how far it had come. [`Machine::resume`] takes
 //! that record and what is observed on the nodes now; where the two disagree, the nodes are right.
 
 use std::collections::BTreeMap;

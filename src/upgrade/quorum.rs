@@ -6,9 +6,9 @@ use crate::plan::stays_primary;
 
 /// The weights of the members.
 struct Votes {
-    /// Of all members together.
+    /// The total weight of all members.
     all: u64,
-    /// Of each node that answers.
+    /// The weight of each node that answers.
     nodes: Vec<(String, u64)>,
 }
 

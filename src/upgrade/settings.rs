@@ -55,7 +55,7 @@ pub struct OwnSettings {
 }
 
 impl OwnSettings {
-    /// Of what a node says, the settings that an upgrade must leave, and where the server keeps its files.
+    /// Extracts the node's settings that an upgrade must preserve, and where the server keeps its files.
     pub fn of(facts: &NodeFacts) -> Self {
         let wanted = |name: &str| is_watched(name) || PLACES.contains(&name);
         let variables = facts.globals.iter().filter(|(name, _)| wanted(name));

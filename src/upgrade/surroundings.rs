@@ -52,7 +52,7 @@ impl Default for Surroundings {
         Self {
             backup_age: None,
             backup_max_age: 0,
-            open_run: Err("nobody looked".to_owned()),
+            open_run: Err("not checked".to_owned()),
             has_balancer: false,
             balancer_trouble: Vec::new(),
             out_of_service: BTreeMap::new(),

@@ -29,7 +29,7 @@ const WAIT_PRIM: f64 = 0.5;
 /// A provider's options, key by key.
 type Options = BTreeMap<String, String>;
 
-/// Of a node's provider options, the timers that are longer than they need be, with their values.
+/// The timers in a node's provider options that are longer than they need be, with their values.
 pub fn slow_timers(options: &Options) -> Options {
     let slow = |name: &&str| {
         let value = options.get(*name)?;

@@ -1,5 +1,5 @@
-//! A login that tells nobody the password itself. `mysql_async` does, whenever a server asks for it by
-//! `caching_sha2_password`, also one whose certificate nobody has verified.
+//! A login that never sends the password itself. `mysql_async` does, whenever a server asks for it by
+//! `caching_sha2_password`, even one whose certificate was not verified.
 //!
 //! So the login passes through this process: the client connects to a socket of our own, and what the server asks is read
 //! before it is passed on. Afterwards everything passes as it is.

@@ -39,7 +39,7 @@ pub(crate) enum Refusal {
     Unencrypted,
     /// It did not come about.
     Encryption(io::Error),
-    /// The server asks for the password itself, and nobody knows whether it is the node.
+    /// The server asks for the password itself, and has not proven that it is the node.
     WantsPassword,
 }
 
@@ -176,11 +176,11 @@ async fn begin(
 }
 
 /// With these bytes `caching_sha2_password` asks for the password itself. Other plugins that do are refused by clients, unless
-/// they were told otherwise.
+/// they were configured otherwise.
 const GIVE_PASSWORD: &[u8] = &[0x01, 0x04];
 
 /// Passes on what a client and the node say until the node has accepted the client, or refused it. The node has heard so many
-/// packets more than the client has said. It is told no password unless it has proven who it is.
+/// packets more than the client has said. It is sent no password unless it has proven who it is.
 pub(crate) async fn converse(
     client: &mut Wire,
     node: &mut Wire,

@@ -20,7 +20,7 @@ use crate::config::{Address, Tls, TlsMode};
 pub(crate) struct Encryption {
     /// `None` where it is not wanted.
     connector: Option<TlsConnector>,
-    /// Who is at the other end: the certificate is verified, or the way does not leave this machine.
+    /// Whether the peer is authenticated: the certificate is verified, or the connection does not leave this machine.
     pub(crate) proven: bool,
     /// No session without it.
     pub(crate) required: bool,
@@ -70,7 +70,7 @@ impl Encryption {
 
     /// No encryption.
     pub(crate) fn none() -> Self {
-        // Nobody looks at the name.
+        // The name is not checked.
         let name = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());
         Self { connector: None, proven: false, required: false, name }
     }

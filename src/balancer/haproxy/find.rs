@@ -1,4 +1,4 @@
-//! HAProxies that can be recognised without being told of: by the runtime sockets that their configuration names.
+//! HAProxies that can be recognised without being configured: by the runtime sockets that their configuration names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -110,7 +110,7 @@ pub(in crate::balancer) async fn recognise(
         })
         .map(|server| format!("{}/{} ({})", server.backend, server.name, server.address))
         .collect();
-    // Asked last, so that nobody hears of the sockets of other clusters' balancers.
+    // Asked last, so that the sockets of other clusters' balancers are not reported.
     let level = haproxy.socket.ask("show cli level").await.unwrap_or_default();
     if !level.trim().is_empty() && level.trim() != "admin" {
         notes.push(format!(

@@ -1,7 +1,7 @@
 //! HAProxy, by its runtime API.
 //!
 //! A node is drained with `set server ... state drain` in every backend in which it stands. Three things undo that
-//! behind one's back, and each is dealt with here: an agent check that answers `ready` (the agent is switched off for
+//! silently, and each is dealt with here: an agent check that answers `ready` (the agent is switched off for
 //! as long as the drain lasts), a reload (the new process starts from its configuration: the drain is set again, and
 //! the sessions that stay with the old process are counted through the master's socket where that is what the
 //! configuration names), and a person (who is not overruled on the way back).
@@ -289,7 +289,7 @@ impl HaProxy {
         Ok(Found { servers: places.into_iter().map(|server| FoundServer::now(server, self.name_of(node))).collect() })
     }
 
-    /// With a place that was drained and not remembered nobody would put it back.
+    /// A place that was drained but not saved would never be put back in rotation.
     async fn extended(&self, node: &str, found: &Found) -> Result<Found, Error> {
         let (_, _, servers) = self.current().await?;
         let places = self.places(node, &servers)?;

@@ -39,7 +39,7 @@ impl Socket {
             let (error, patience) = match tokio::time::timeout(self.timeout / 4, self.exchange(command)).await {
                 Ok(Ok(answer)) if is_whole(command, &answer) => return Ok(answer.trim_end_matches('\n').to_owned()),
                 Ok(Ok(answer)) => (self.silent(command, answer.trim()), self.timeout),
-                // A socket that is not there will hardly come; but a reload makes it anew.
+                // A missing socket is unlikely to appear, but a reload recreates it.
                 Ok(Err(error)) => (self.unreachable(&error), RELOAD),
                 Err(_) => (self.silent(command, "nothing"), self.timeout),
             };

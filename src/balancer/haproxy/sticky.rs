@@ -2,7 +2,7 @@
 //!
 //! `stick on src` and `stick on dst` (the usual way to have one writer) store the server of a session under a key, and
 //! the next session with that key goes there, drain or not. So the entries for a drained server are cleared; the next
-//! session is balanced anew, and the table remembers its new server. Peers may bring old entries back, which is why
+//! session is rebalanced, and the table remembers its new server. Peers may bring old entries back, which is why
 //! each look looks for them again.
 
 use std::fmt;

@@ -12,7 +12,7 @@ pub(super) struct Server {
     pub address: String,
     /// It is one of several places that DNS fills (`server-template`), and may be another node's after a reload.
     pub by_dns: bool,
-    /// DNS gives it its weight as well, anew with each answer.
+    /// DNS also sets its weight, with every answer.
     pub weighed_by_dns: bool,
     /// Bits of `srv_admin_state`; see [`admin`].
     pub admin: u32,

@@ -1,7 +1,7 @@
 //! Galeramon refuses to drain the server that it has made the master, so another one becomes it first.
 //!
 //! With `use_priority` a server of a negative priority is never made the master, and galeramon chooses another one at its next
-//! tick. Each change of a monitor's parameters starts it anew, and it then chooses anew, whatever `disable_master_failback` says
+//! tick. Each change of a monitor's parameters restarts it, and it then chooses again, whatever `disable_master_failback` says
 //! (`get_candidate_master`, `set_cluster_master` and `pre_loop` in MaxScale's source; seen on 24.08).
 
 use serde::{Deserialize, Serialize};
@@ -76,7 +76,7 @@ impl MaxScale {
         let name = monitor["id"].as_str().unwrap_or_default();
         if monitor.pointer("/attributes/module").and_then(Value::as_str) != Some("galeramon") {
             return Err(refused(format!(
-                "Its monitor {name} is not a galeramon, so it cannot be told to choose another."
+                "Its monitor {name} is not a galeramon, so it cannot be made to choose another."
             )));
         }
         let servers = self.all("servers").await?;
@@ -116,7 +116,7 @@ impl MaxScale {
 
     /// Has another server become the master, and waits until it has.
     pub(super) async fn move_master(&self, server: &str, choice: &Choice) -> Result<(), Error> {
-        // Galeramon passes over a server in maintenance, but not over a drained one: that would be a master that lets nobody in.
+        // Galeramon passes over a server in maintenance, but not over a drained one: that would be a master that accepts no clients.
         let monitors = self.all("monitors").await?;
         let monitor = monitors.iter().find(|monitor| monitor["id"] == *choice.monitor);
         for one in self.all("servers").await?.iter().filter(|one| may_lead(one)) {

@@ -40,7 +40,7 @@ impl Login {
             .user(Some(&self.user))
             .pass(password.map(ExposeSecret::expose_secret))
             .prefer_socket(false)
-            // The admin port answers the questions for these with an error or without a row, so nobody may ask.
+            // The admin port answers queries for these with an error or no row, so they must not be queried.
             .max_allowed_packet(Some(64 << 20))
             .wait_timeout(Some(28_800));
         let address = Address::Tcp { host: self.host.clone(), port: self.port };

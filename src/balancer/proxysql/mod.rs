@@ -522,7 +522,7 @@ fn place(tables: &Tables, row: &ServerRow, pool: &[Pool]) -> Place {
         status: row.status.clone(),
         weight: Some(row.weight),
         sessions: Some(here().map(|pool| pool.used).sum()),
-        // ConnERR counts connections that ProxySQL made anew elsewhere, and statements that were cut are not counted at all.
+        // ConnERR counts connections that ProxySQL reopened elsewhere, and statements that were cut are not counted at all.
         errors: None,
     }
 }

@@ -18,7 +18,7 @@ const EXISTS: u16 = 1396;
 /// The server refuses somebody who may not create accounts or hand on privileges (1045 for a GRANT without GRANT OPTION).
 const FORBIDDEN: [u16; 4] = [1044, 1045, 1142, 1227];
 
-/// Who is to log in, and where that is written down.
+/// The accounts to log in with, and where they are recorded.
 pub(super) struct Logins<'a> {
     pub(super) folder: &'a Path,
     pub(super) host: &'a str,
@@ -28,7 +28,7 @@ impl Logins<'_> {
     /// Makes the accounts that are not there, and gives the keys of `[cluster]` with which they log in.
     ///
     /// # Errors
-    /// When nobody agrees, the account may not do that, or a file cannot be written. What was made before that stays, and a
+    /// When consent is missing, the account may not do that, or a file cannot be written. What was made before that stays, and a
     /// second run goes on from there.
     pub(super) async fn create(
         &self,
@@ -81,7 +81,7 @@ impl Logins<'_> {
                 if kept.is_none()
                     && let Err(failure) = write(self.folder, &name, duty.user(), password.expose_secret())
                 {
-                    // Nobody knows its password, so nobody could use it.
+                    // Its password is lost, so the account is unusable.
                     let _ = session.execute(&format!("DROP USER {account}"), None).await;
                     return Err(failure);
                 }

@@ -172,7 +172,7 @@ fn before(path: &Path, base: &Path) -> Result<Vec<Input>, Failure> {
     Ok(found)
 }
 
-/// Refuses a link that leads out of `tree`, and what is no file but would be read for ever. Who proposes a change to a
+/// Refuses a link that leads out of `tree`, and what is no file but would be read for ever. Anyone who proposes a change to a
 /// repository can put both there, and `--fix` writes where a link leads.
 fn within(path: &Path, tree: &Path) -> Result<(), Failure> {
     let failure = |why: String| Failure::usage(format!("{} {why}.", path.display()));

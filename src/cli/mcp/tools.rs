@@ -130,7 +130,7 @@ pub(super) const TOOLS: &[Tool] = &[
     },
     Tool {
         name: "uses",
-        description: "Who uses a table, column or index: views, triggers, routines and events in the server, and queries seen lately. \
+        description: "Lists what uses a table, column or index: views, triggers, routines and events in the server, and queries seen lately. \
                       Ask before a migration drops or renames it. What was not looked at is named: silence is no proof.",
         command: &["uses", "--format=json"],
         omits: &[],

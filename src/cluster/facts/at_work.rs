@@ -1,4 +1,4 @@
-//! Who is at work on a node: replicas, holders of locks, transactions.
+//! Activity on a node: replicas, holders of locks, transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +53,7 @@ impl Thread {
     }
 
     /// Whether it waits for somebody's lock: `Waiting for table metadata lock`, `Waiting for backup lock`, ... An applier that
-    /// has a statement for all nodes says something else, and for a moment also when nobody is in its way.
+    /// has a statement for all nodes says something else, and for a moment also when nothing blocks it.
     fn waits(&self) -> bool {
         self.state.starts_with("Waiting for ") && self.state.ends_with(" lock")
             || self.state == "Waiting to execute in isolation" && self.seconds >= STUCK
@@ -105,7 +105,7 @@ pub(super) async fn glance(session: &mut Session) -> Result<Glance, ClusterError
 /// How locks show whose holders the server does not name, at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Signs {
-    /// Who waits for somebody's lock.
+    /// Sessions that wait for a lock.
     pub waiting: Vec<Waiting>,
     /// Tables in use, database and name. LOCK TABLES keeps a table in use for as long as it is held.
     pub in_use: BTreeSet<(String, String)>,
@@ -351,7 +351,7 @@ fn tables_of(thread: u64, locks: &[Lock]) -> Vec<String> {
 }
 
 /// With the plugin, every lock that TOI cannot break is named with its holder. Without it, what remains visible is who
-/// says in the process list that he takes one, replication that waits for one, and tables that are in use while nobody is
+/// says in the process list that they take one, replication that waits for one, and tables that are in use while no session is
 /// at work (`at_rest`): LOCK TABLES on a node without load. A FLUSH TABLES WITH READ LOCK or a backup stage also pauses the
 /// provider, so `wsrep_desync_count` shows it in any case.
 fn blockers(people: &[Thread], locks: &Seen<Vec<Lock>>, at_rest: Vec<String>, glance: &Glance) -> Vec<Blocker> {
@@ -463,7 +463,7 @@ mod tests {
         for busy in [applier, thread(7, "app", "Query", Some("call p()"))] {
             let told = tell(&Ok(vec![busy]), &no_plugin(), open(&["t"]), &quiet());
             assert_eq!(told.blockers.unwrap(), []);
-            // But nobody can say that it is not locked.
+            // But it may still be locked.
             assert_eq!(told.in_use, ["app.t"]);
         }
         assert!(tell(&people, &no_plugin(), open(&["t"]), &quiet()).lock_holders.is_err());

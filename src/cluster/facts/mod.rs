@@ -38,7 +38,7 @@ fn observation(node: &Node, facts: Result<NodeFacts, ClusterError>) -> NodeObser
     }
 }
 
-/// Takes the rates and the receive queues anew, over `sample`; `nodes` are those of [`observe_all`]. A node that does not
+/// Measures the rates and the receive queues again, over `sample`; `nodes` are those of [`observe_all`]. A node that does not
 /// answer any more is unseen from then on.
 pub async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
     let watched = connector.look_at_all(async |session| node::watch(session, sample).await).await;

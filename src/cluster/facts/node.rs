@@ -62,7 +62,7 @@ const GLOBALS: &[&str] = &[
     "version_ssl_library",
 ];
 
-/// Of no use to anybody who reads facts, or a secret.
+/// Variables that are useless as facts, or secret.
 const NOT: &[&str] = &["wsrep_provider_options", "wsrep_sst_auth", "wsrep_notify_cmd"];
 
 /// How often it is looked at most whether a table is in use. LOCK TABLES keeps it in use at every look.
@@ -72,7 +72,7 @@ const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";
 
-/// Status and settings, in one round trip. Nobody looks at who is at work, at the disk or at the account's privileges.
+/// Status and settings, in one round trip. Does not check activity, the disk or the account's privileges.
 pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterError> {
     let (status, variables) = status_and_settings(session).await?;
     facts(session, &status, &variables)
@@ -90,7 +90,7 @@ async fn status_and_settings(session: &mut Session) -> Result<(Named, Named), Cl
 fn facts(session: &Session, status: &Named, variables: &Named) -> Result<NodeFacts, ClusterError> {
     let options = provider_options(variables.get("wsrep_provider_options").unwrap_or_default());
     let size: u64 = status.number("wsrep_cluster_size")?;
-    let nobody_looked = || Unseen { why: "nobody looked".to_owned(), grant: None };
+    let nobody_looked = || Unseen { why: "not checked".to_owned(), grant: None };
     Ok(NodeFacts {
         version: session.version()?,
         version_text: session.version_text().to_owned(),

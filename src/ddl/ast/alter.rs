@@ -53,7 +53,7 @@ impl AlterTable {
         self.clauses.iter().map(|clause| &clause.operation)
     }
 
-    /// The new name of the table. Of several the last counts (measured).
+    /// The new name of the table. If there are several, the last counts (measured).
     pub fn renamed(&self) -> Option<&ObjectName> {
         let names = self.operations().filter_map(|operation| match operation {
             Operation::RenameTable(to) => Some(to),
@@ -346,7 +346,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// The column that MODIFY or CHANGE defines anew: its name before, and the new definition.
+    /// The column that MODIFY or CHANGE redefines: its name before, and the new definition.
     pub fn redefined(&self) -> Option<(&Ident, &ColumnDef)> {
         match self {
             Self::ModifyColumn { column, .. } => Some((&column.name, column)),

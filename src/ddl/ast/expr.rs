@@ -25,7 +25,7 @@ pub struct ExprFacts {
     pub user_variables: bool,
     /// It holds a subquery.
     pub subquery: bool,
-    /// It is one literal, possibly signed or with a character set in front; `NULL` counts.
+    /// It is one literal, possibly signed or with a character set prefix; `NULL` counts.
     pub literal: bool,
     /// It is the word NULL.
     pub null: bool,

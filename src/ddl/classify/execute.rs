@@ -15,7 +15,7 @@ pub(super) struct Guard {
 pub(super) enum Place {
     /// After what the statement says.
     After(Append),
-    /// In front of the first clause, which stands at this byte: ORDER BY takes everything after it for columns.
+    /// Before the first clause, which stands at this byte: ORDER BY takes everything after it for columns.
     Before(u32),
 }
 

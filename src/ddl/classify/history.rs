@@ -3,7 +3,7 @@
 use crate::ddl::ast::{Operation, PartitionMethod};
 use crate::ddl::model::Table;
 
-/// Whether history is cut anew into its partitions.
+/// Whether history is redistributed over its partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cut {
     /// Only the definition changes.

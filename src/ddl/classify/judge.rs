@@ -304,7 +304,7 @@ fn adds_key(known: Known) -> bool {
         .any(|fact| known.possible(*fact))
 }
 
-/// ALGORITHM=COPY, from the statement or from the variable (ignored from 11.5 on, MDEV-33655). Of what is written only
+/// ALGORITHM=COPY, from the statement or from the variable (ignored from 11.5 on, MDEV-33655). In the statement, only
 /// INPLACE counts for more than the variable (measured).
 fn demands(known: &mut Known, asked: &Asked<'_>, profile: &ServerProfile) {
     let written = asked.algorithm == Some("COPY");

@@ -9,8 +9,8 @@ pub enum Moves {
     Reads,
     /// Rows are read to build keys.
     Keys,
-    /// The rows of some partitions are written anew.
+    /// The rows of some partitions are rewritten.
     Partitions,
-    /// Every row is written anew.
+    /// Every row is rewritten.
     Rows,
 }

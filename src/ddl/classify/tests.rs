@@ -518,7 +518,7 @@ fn history_is_copied_for_the_same_interval_not_for_another() {
     }
 }
 
-/// Times as servers before 10.1 kept them: the first ALTER TABLE that does anything writes them anew.
+/// Times as servers before 10.1 kept them: the first ALTER TABLE that does anything rewrites them.
 #[test]
 fn old_formats_are_written_anew() {
     use Algorithm::{Copy, Instant};

@@ -1,4 +1,4 @@
-//! Whether a column's new type can be taken without writing the rows anew.
+//! Whether a column's new type can be taken without rewriting the rows.
 
 use crate::ddl::model::{BaseType, Column, Key, KeyKind, Table};
 
@@ -9,7 +9,7 @@ pub(crate) enum TypeChange {
     Same,
     /// InnoDB takes the new type as metadata.
     InEngine,
-    /// They are written anew.
+    /// They are rewritten.
     Stored,
 }
 

@@ -48,7 +48,7 @@ pub(super) fn beside_tables(sides: &mut Sides, operations: &[&Operation], before
 }
 
 /// Whether the values of a partition, `(10, MAXVALUE)` or `LESS THAN MAXVALUE`, take every row that the partitions before
-/// it do not. Of several columns the first one counts: a row of (11, 0) is not below (10, MAXVALUE).
+/// it do not. With several columns, the first one counts: a row of (11, 0) is not below (10, MAXVALUE).
 fn takes_the_rest(values: &str) -> bool {
     let tokens = tokens(values, Dialect::new(ServerVersion::new(10, 6, 0)));
     let heads = ["VALUES", "LESS", "THAN", "IN"];

@@ -1,4 +1,4 @@
-//! What triggers can keep out of a table while a change rolls, so that nobody has to promise it.
+//! What triggers can keep out of a table while a change rolls, so that the user need not promise it.
 //!
 //! A trigger acts where a client writes, and not where the row is applied, so it has to be on every node that serves. It
 //! refuses what only one of the two schemas can hold, with the error that the stricter one gives. Where that one keeps a
@@ -27,7 +27,7 @@ pub enum Guard {
         /// The value is the server's, and known only when the row is written: AUTO_INCREMENT.
         late: bool,
     },
-    /// Of a value of the column this much is kept.
+    /// How much of the column's value is kept.
     Keep {
         /// The column's name.
         column: String,

@@ -154,7 +154,7 @@ fn whole(sides: &mut Sides, statement: &Statement) {
                 "The first row written to the new table is lost on the nodes that lack it, and they with it.",
             ),
         },
-        // Nobody writes to what was dropped before.
+        // No client writes to what was dropped before.
         K::DropTable if drops_kept_only(statement) => return,
         K::DropTable | K::DropDatabase => {
             (Lost, Ok, "dropped-table", "A row for a table that is gone cannot be applied, and the node is lost.")

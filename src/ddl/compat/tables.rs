@@ -83,7 +83,7 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
         added(sides, before, new, profile);
     }
     for old in before.columns.iter().skip(shared) {
-        // Nobody names a column that was dropped before.
+        // No client names a column that was dropped before.
         if !old.name.starts_with(KEPT_PREFIX) {
             sides.condition(
                 "dropped-column-unused",

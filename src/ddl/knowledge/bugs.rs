@@ -81,7 +81,7 @@ pub const BUGS: &[Bug] = &[
     ),
     bug(
         "MDEV-35486",
-        "A statement in RSU fails with a time-out that nobody set.",
+        "A statement in RSU fails with a time-out that was never set.",
         &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5)],
     ),
     bug(

@@ -14,7 +14,7 @@ pub enum Fact {
     AddsStoredGenerated,
     /// A virtual column is added.
     AddsVirtualColumn,
-    /// A virtual column is added in front of one that was there.
+    /// A virtual column is added before an existing one.
     AddsVirtualBeforeOld,
     /// An AUTO_INCREMENT column is added.
     AddsAutoIncrement,
@@ -32,7 +32,7 @@ pub enum Fact {
     MovesVirtualColumn,
     /// The order of the virtual columns among each other changes.
     ReordersVirtualColumns,
-    /// A type, or what is stored, changes in a way for which the rows must be written anew.
+    /// A type, or what is stored, changes in a way for which the rows must be rewritten.
     ChangesStoredType,
     /// A type changes in a way that InnoDB takes as metadata: a longer VARCHAR, another collation.
     ChangesTypeInEngine,
@@ -82,7 +82,7 @@ pub enum Fact {
     AddsSpatial,
     /// A VECTOR key is added or renamed.
     AddsVector,
-    /// A table with a VECTOR key and no KEY_BLOCK_SIZE gets one. All keys take it over and are built anew.
+    /// A table with a VECTOR key and no KEY_BLOCK_SIZE gets one. All keys take it over and are rebuilt.
     SizesVectorKey,
     /// The same for a table with a unique or primary key.
     SizesUniqueKey,
@@ -124,7 +124,7 @@ pub enum Fact {
     // --- what the statement says ---
     /// A table option is named that is metadata.
     NamesOption,
-    /// A table option is named for which InnoDB builds the table anew: ROW_FORMAT, KEY_BLOCK_SIZE, encryption, page
+    /// A table option is named for which InnoDB rebuilds the table: ROW_FORMAT, KEY_BLOCK_SIZE, encryption, page
     /// compression.
     NamesRebuildOption,
     /// CHARACTER SET, COLLATE or CONVERT TO is named.
@@ -145,7 +145,7 @@ pub enum Fact {
     Ignores,
     /// Nothing but RENAME, or ENABLE or DISABLE KEYS.
     OnlyRenameOrKeys,
-    /// PARTITION BY, REMOVE PARTITIONING, or a key change that makes PARTITION BY KEY () place rows anew.
+    /// PARTITION BY, REMOVE PARTITIONING, or a key change that makes PARTITION BY KEY () redistribute rows.
     ChangesPartitioning,
     /// DROP PRIMARY KEY and ADD PRIMARY KEY.
     NamesPrimaryKeyTwice,

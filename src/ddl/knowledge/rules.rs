@@ -168,7 +168,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "stored-type",
         &[ChangesStoredType],
         Rows,
-        "The new type is stored differently, so every row is written anew.",
+        "The new type is stored differently, so every row is rewritten.",
         "M; S: sql_table.cc fill_alter_inplace_info, Field::is_equal",
     )
     .unless(&[Merge]),
@@ -183,7 +183,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "stored-expression",
         &[ChangesStoredExpression],
         Rows,
-        "The values of the generated column are stored or indexed and must be computed anew.",
+        "The values of the generated column are stored or indexed and must be recomputed.",
         "M; S: sql_table.cc fill_alter_inplace_info",
     ),
     rule(
@@ -785,7 +785,7 @@ pub const INSTANT_BLOCKERS: &[Rule<()>] = &[
         "instant-with-key",
         &[ShortensKey],
         (),
-        "The column is part of an index, which is built anew without it. Drop the index first, in a statement of its own: then the \
+        "The column is part of an index, which is rebuilt without it. Drop the index first, in a statement of its own: then the \
          column is instant.",
         "M; S: handler0alter.cc instant_alter_column_possible",
     ),

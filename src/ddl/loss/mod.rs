@@ -87,7 +87,7 @@ pub enum Lost {
     },
     /// Rows that a new key, check or partition does not take: ALTER IGNORE deletes them.
     Misfits,
-    /// Nobody knows: a part of the statement was not understood.
+    /// Unknown: a part of the statement was not understood.
     Unknown,
 }
 

@@ -80,7 +80,7 @@ impl Catalog {
         }
     }
 
-    /// Whether there is a user or a role; `None` when nobody knows.
+    /// Whether there is a user or a role; `None` when unknown.
     pub(in crate::ddl) fn account(&self, name: &str) -> Option<bool> {
         let there = self.accounts.contains(name);
         (there || self.all_accounts).then_some(there)

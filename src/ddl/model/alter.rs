@@ -82,7 +82,7 @@ impl<'a> Work<'a> {
                     written.push(option.clone());
                 }
                 Operation::Option(option) => self.table.set_option(option),
-                // Of two, the one without a collation leaves the other's (measured).
+                // With two such clauses, the one without a collation keeps the other's (measured).
                 Operation::ConvertCharset { charset, .. } => {
                     let named = |operation: &&Operation| match operation {
                         Operation::ConvertCharset { collation, .. } => collation.clone(),

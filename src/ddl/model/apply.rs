@@ -97,7 +97,7 @@ impl Catalog {
                 Applied::default()
             }
             _ => match statement.objects.first() {
-                // A statement on a table that was not understood leaves it in a state that nobody knows.
+                // A statement on a table that was not understood leaves it in an unknown state.
                 Some(table) if statement.kind == Kind::AlterTable => {
                     let before = self.known(table, database);
                     self.forget(table, database);

@@ -28,7 +28,7 @@ pub struct Database {
     pub collation: Option<String>,
     /// What it holds. Names that are not here are unknown.
     pub objects: BTreeMap<String, Object>,
-    /// It is there. Of the others that is not known, unless all databases are known.
+    /// It exists. Whether the others exist is unknown, unless all databases are known.
     pub there: bool,
     /// Its triggers, routines and events: the kind of the statement that made them, and the name in lower case.
     pub programs: BTreeSet<(&'static str, String)>,
@@ -178,7 +178,7 @@ impl Catalog {
     }
 
     /// Whether there is a trigger, a routine or an event of that name, by the kind of the statement that makes it; `None`
-    /// when nobody knows.
+    /// when unknown.
     pub fn program(&self, database: Option<&str>, kind: Kind, name: &str) -> Option<bool> {
         let database = database.or(self.default_database.as_deref()).unwrap_or_default();
         let homes = [&*self.fold(database), ""].map(|home| self.databases.get(home));
@@ -292,7 +292,7 @@ impl Catalog {
         table.old_format = format.filter(|_| table.options.row_format.is_none());
     }
 
-    /// Says that a table was built anew: in today's format.
+    /// Says that a table was rebuilt: in today's format.
     pub fn rebuilt(&mut self, table: &Table) {
         let database = self.fold(table.database.as_deref().unwrap_or_default()).into_owned();
         let name = self.fold(&table.name).into_owned();

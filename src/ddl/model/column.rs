@@ -9,7 +9,7 @@ use crate::ddl::ast::GeneratedKind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ColumnId(pub u32);
 
-/// Who sees a column.
+/// The visibility of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Visibility {
     /// Everyone.
@@ -81,7 +81,7 @@ pub struct Column {
     pub auto_increment: bool,
     /// How it is computed, for a generated column.
     pub generated: Option<Generated>,
-    /// Who sees it.
+    /// Whether it is visible.
     pub visibility: Visibility,
     /// Its comment; empty for none.
     pub comment: String,

@@ -160,7 +160,7 @@ impl Table {
                     && matches!(other.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
                     && other.parts.len() >= key.parts.len()
                     && other.parts.iter().zip(&key.parts).all(|(a, b)| a.column == b.column && a.prefix == b.prefix)
-                    // Of two generated ones with the same columns the last stays.
+                    // If two generated keys have the same columns, the last stays.
                     && (!other.generated_for_fk || other.parts.len() > key.parts.len() || other_index > index)
                     && !needless.contains(&other.id)
             };

@@ -14,7 +14,7 @@ impl Table {
         table.hidden_doc_id = known.hidden_doc_id;
         table.old_format.clone_from(&known.old_format);
         table.supposed = known.supposed;
-        // An empty copy begins to count anew.
+        // An empty copy restarts the counter.
         table.options.auto_increment = known.options.auto_increment;
         for column in table.columns.all_mut(|_| true) {
             column.data_type.srid = known.column(&column.name).and_then(|column| column.data_type.srid);

@@ -13,7 +13,7 @@ pub struct Settings {
     pub charset: Option<String>,
     /// `collation_server`; `None` where it is not known.
     pub collation: Option<String>,
-    /// They are the defaults of the version; nobody asked a server.
+    /// They are the defaults of the version; no server was queried.
     pub charset_assumed: bool,
     /// `innodb_default_row_format` in upper case.
     pub row_format: String,
@@ -33,7 +33,7 @@ impl Settings {
         if self.lower_case_table_names { name.to_lowercase().into() } else { name.into() }
     }
 
-    /// The defaults of a server of this version that nobody configured, on Linux.
+    /// The defaults of an unconfigured server of this version, on Linux.
     ///
     /// Sources: explicit_defaults_for_timestamp is ON since 10.10 (MDEV-28632); the server's character set is utf8mb4
     /// since 11.6 (MDEV-19123), latin1 before; character_set_collations holds uca1400_ai_ci for the Unicode sets

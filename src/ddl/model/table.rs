@@ -179,11 +179,11 @@ pub struct TableOptions {
 /// definition shows it; columns of such a table are never added, dropped or moved instantly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HiddenDocId {
-    /// Nobody knows what became of the table before.
+    /// The table's history is unknown.
     Unknown,
     /// A FULLTEXT key stands, or was dropped by a statement that was followed.
     There,
-    /// The table was made, or built anew, by a statement that was followed, without a FULLTEXT key.
+    /// The table was made, or rebuilt, by a statement that was followed, without a FULLTEXT key.
     Gone,
 }
 
@@ -216,10 +216,10 @@ pub struct Table {
     /// The definition held something that was not understood, or came from a query: what is here is a part of the
     /// truth. The worst case must be assumed.
     pub incomplete: bool,
-    /// IF NOT EXISTS made it while nobody knew whether it was there: it may be another one, and older.
+    /// IF NOT EXISTS made it while it was unknown whether it was there: it may be another one, and older.
     pub supposed: bool,
     /// Neither its definition nor anybody else says its default character set: what the options have is that of a
-    /// server that nobody configured.
+    /// server with default settings.
     pub charset_assumed: bool,
     /// What a FULLTEXT key may have left behind.
     pub hidden_doc_id: HiddenDocId,

@@ -299,7 +299,7 @@ impl Cursor<'_> {
             }
         } else if let Some(host) = self.peek(0).filter(|token| token.kind == TokenKind::Variable) {
             self.bump();
-            // `a @ 'b'` leaves the host behind.
+            // In `a @ 'b'` the host is a separate token.
             if host.text(self.text) == "@" {
                 self.bump();
             }

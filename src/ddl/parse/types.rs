@@ -171,7 +171,7 @@ impl Cursor<'_> {
             TypeName::Enum | TypeName::Set => {
                 data_type.members = self.list_in_parens(|cursor| {
                     let span = cursor.peek(0)?.span;
-                    // A character set may stand in front of each.
+                    // A character set may precede each.
                     if cursor.word(0).starts_with('_') {
                         cursor.bump();
                     }

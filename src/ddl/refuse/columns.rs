@@ -181,7 +181,7 @@ pub(super) fn defined(
     }
 }
 
-/// The same for a table that nobody knows: what fits no table at all.
+/// The same for an unknown table: what fits no table at all.
 pub(super) fn anywhere(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut Vec<Refusal>) {
     for def in definitions {
         names::of_table_or_column(&def.name, "column", found);
@@ -274,7 +274,7 @@ fn definition(scene: &Scene<'_>, def: &ColumnDef, known: Known<'_>, old: Option<
     }
     if let Some(old) = old.filter(|old| old.is_virtual() != column.is_virtual()) {
         let (from, to) = (kind(old), kind(column));
-        refuse(def.span, format!("`{name}` cannot turn from {from} into {to} in place. Drop it, and add it anew."));
+        refuse(def.span, format!("`{name}` cannot turn from {from} into {to} in place. Drop it and add it again."));
     }
 }
 

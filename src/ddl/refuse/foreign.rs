@@ -497,7 +497,7 @@ impl Change<'_> {
         }
         let finds = |table: &Table| table.keys.iter().any(|key| begins_with(key, ids));
         let had = self.before.keys.iter().find(|key| begins_with(key, ids))?;
-        // Where the table is not copied, nobody looks whether the primary key is missed (measured).
+        // Where the table is not copied, the server does not check whether the primary key is still needed (measured).
         let missed = had.kind != KeyKind::Primary || self.copies;
         (checked && missed && !finds(self.after))
             .then(|| format!("The foreign key {told} needs the key `{}`. First: {way}", had.name))

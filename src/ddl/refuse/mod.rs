@@ -51,7 +51,7 @@ impl Catalog {
         let default = database.map(str::to_owned).or_else(|| self.default_database.clone());
         let default = default.as_deref();
         let scene = Scene { statement, text, database: default, catalog: self, profile };
-        // A text that cannot be read does nothing; what else is wrong with it nobody knows.
+        // A text that cannot be read does nothing; any other errors in it are unknown.
         let mut found = syntax::refusals(&scene);
         if found.is_empty() {
             found = objects::refusals(&scene);

@@ -94,7 +94,7 @@ pub(super) fn of_alter(operations: &[&Operation], before: &Table, after: &Table,
                 let again = !dropped.insert(lower);
                 again && matches!(operation, Operation::DropColumn { if_exists: true, .. })
             }
-            // What is added anew can be changed after that.
+            // What is added again can be changed after that.
             Claim::Define => added.contains(&lower),
             Claim::Default => added.contains(&lower) || moved.remove(&lower),
             Claim::Rename => false,

@@ -437,7 +437,7 @@ impl Work<'_, '_> {
                 } else if *fewer == 0 || *fewer as usize >= count {
                     self.refuse(
                         None,
-                        format!("Of {count} partitions {fewer} cannot go: at least one goes, and one stays."),
+                        format!("Cannot remove {fewer} of {count} partitions: remove at least one, and keep one."),
                     );
                 }
             }

@@ -31,7 +31,7 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
     }
     // A table in an old format takes more columns than its own format allows: they are added instantly, or with a rebuild (measured).
     let format = table.options.row_format.as_deref().unwrap_or(&profile.settings.row_format);
-    // Of a long value there is a pointer, after its beginning in the old formats.
+    // A long value is stored as a pointer; the old formats keep a prefix before it.
     let pointer = if matches!(format, "REDUNDANT" | "COMPACT") { 788 } else { 20 };
     let header = 5 + 13 + if table.primary_key().is_some() { 0 } else { 6 };
     let row: u64 = header + nulls + kept().map(|column| in_page(table, column, pointer)).sum::<u64>();

@@ -16,7 +16,7 @@ const CHECKED: &[ServerVersion] = &[
     ServerVersion::new(11, 0, 2),
 ];
 
-/// The option by which nodes would give out the same values; `None` where they do not. Of ALTER SEQUENCE only what it
+/// The option by which nodes would give out the same values; `None` where they do not. For ALTER SEQUENCE only what it
 /// names counts: the server looks at the defaults of all that it does not name, and not at the sequence (measured).
 pub fn shared_cache(sequence: &SequenceDef) -> Option<Option<Span>> {
     let value = |name: &str| sequence.options.iter().rev().find(|option| option.name == name);

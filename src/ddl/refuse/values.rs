@@ -241,7 +241,7 @@ fn date_misfits(text: &str, base: &BaseType, profile: &ServerProfile) -> bool {
         if digits > 4 || digits < 3 && day_digits > 2 {
             return Some(true);
         }
-        // Of a short year the century is missing, which matters for the 29th of February only.
+        // A short year lacks the century, which matters for the 29th of February only.
         let short = digits < 4 && (month, day) == (2, 29);
         if !short && day_misfits(year, month, day, profile) {
             return Some(true);
@@ -295,7 +295,7 @@ fn time_misfits(text: &str) -> bool {
     if !bare.starts_with(|first: char| first.is_ascii_digit()) {
         return true;
     }
-    // A day may stand in front.
+    // A day may come first.
     if bare.contains('-') {
         return false;
     }

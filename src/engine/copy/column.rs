@@ -141,7 +141,7 @@ impl Crew<'_> {
         }))
     }
 
-    /// Removes the triggers, and the column that nobody needs any more.
+    /// Removes the triggers, and the column that is no longer needed.
     pub(super) async fn tidy_column(&mut self, pass: usize) -> Answer {
         let Some(work) = self.work(pass) else { return Answer::Failed(no_plan()) };
         self.try_tidy_column(&work).await.unwrap_or_else(answer)

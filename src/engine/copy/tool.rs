@@ -1,4 +1,4 @@
-//! Percona Toolkit's pt-online-schema-change as a child process: no shell, no password in its arguments, and nobody but
+//! Percona Toolkit's pt-online-schema-change as a child process: no shell, no password in its arguments, and only
 //! this process to keep it alive.
 
 use std::collections::VecDeque;

@@ -95,11 +95,11 @@ pub(in crate::engine) struct Errand {
     pub(in crate::engine) aside: Vec<(String, u64)>,
     /// The client gets the error of a change of rows, and decides: nothing is left to be resumed.
     pub(in crate::engine) takes_errors: bool,
-    /// Unless a statement has changed some of its rows, and would change them once more if it began anew.
+    /// Unless a statement has changed some of its rows, and would change them once more if it began again.
     pub(in crate::engine) is_half_way: bool,
 }
 
-/// Who sends a statement to all nodes.
+/// The party that sends a statement to all nodes.
 pub(in crate::engine) enum Sender {
     /// A session of the run's own.
     Run(Session),

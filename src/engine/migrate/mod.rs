@@ -311,7 +311,7 @@ impl<'a> Migration<'a> {
             }
         }
         match again {
-            // That nothing is done, or a table is emptied again, tells nothing about the statements after it.
+            // That nothing is done, or a table is emptied again, implies nothing about the statements after it.
             Some((place, _)) if plan.passes.is_empty() || is_harmless(sql, change.dialect) => self.owed.pass(place),
             None if plan.passes.is_empty() || is_harmless(sql, change.dialect) => {}
             _ => self.owed.end(),
@@ -550,7 +550,7 @@ async fn finish(
 }
 
 /// What earlier commands of this title have completed since one of them came to its end, or somebody cleaned up after it. And whether
-/// that has been done since the last one: then everything runs anew.
+/// that has been done since the last one: then everything runs again.
 async fn owed(connector: &Connector, settings: &Settings, title: &str, own: &str) -> Result<(Owed, bool), Failure> {
     /// A command that a signal ended has a code from here on.
     const SIGNAL: i64 = 128;

@@ -1,7 +1,7 @@
 //! What a migration tool that was cut off has changed already, and will send again.
 //!
 //! A tool notes that a migration is done by writing a row. Where it, or this program, was killed before that, it begins the
-//! same migration anew, and sends statements that the cluster has carried out.
+//! same migration again, and sends statements that the cluster has carried out.
 
 use crate::ddl::ast::Kind;
 use crate::plan::Plan;

@@ -69,11 +69,11 @@ pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
     })
 }
 
-/// Who words a refusal.
+/// The source of a refusal's text.
 pub(super) enum Ask {
     /// The server itself, which gets this text.
     Server(String),
-    /// Nobody, because the statement could do harm should the server take it. It would have given this number.
+    /// The server is not asked: the statement could do harm if accepted. It would have given this number.
     Nobody(Number),
 }
 
@@ -182,7 +182,7 @@ pub(super) fn of_run(ending: Ending, of_rows: bool) -> No {
     no
 }
 
-/// Nobody can be asked while a tool works, so the word is given before it starts.
+/// No prompt is possible while a tool runs, so consent is given before it starts.
 pub(super) fn destroys(plan: &Plan) -> No {
     let losses: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
     let text = format!("This destroys data, and nothing was changed. {}", losses.join(" "));

@@ -264,7 +264,7 @@ pub async fn recheck(
     Err(changes.into_iter().chain(why).fold(stale, Failure::hint).next("schema plan --out FILE"))
 }
 
-/// How long questions to the rows may take where nobody said so.
+/// The default timeout for queries that check rows.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The nodes as they are, and how fast they were.

@@ -15,7 +15,7 @@ use crate::plan::{DataCheck, Draft, ROWS_UNCHECKED, beyond_reading};
 const MISFIT: &str = "rows-misfit";
 
 /// How many questions are put at the same time. Each may read a whole table that is larger than the node's memory: side by
-/// side they read it from the disk once, and one after the other each time anew.
+/// side they read it from the disk once, and one after the other once each.
 const AT_ONCE: usize = 3;
 
 /// What the rows have against a statement, empty when nothing; and what they have against a roll of it.

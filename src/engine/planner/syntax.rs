@@ -61,7 +61,7 @@ pub(super) async fn check(
                 unreadable.extend(reason.map(|reason| (draft.index, reason)));
                 continue;
             }
-            // A head that nobody knows is most likely a typing error, and the server says where it is.
+            // An unknown statement head is most likely a typing error, and the server says where it is.
             Part::Foreign(_) if draft.kind == Kind::Unknown => reads(draft),
             Part::Rows | Part::LeftOut(_) | Part::Foreign(_) => continue,
         };
@@ -93,7 +93,7 @@ fn answer(draft: &Draft, answer: Result<Rows, ClusterError>) -> Result<Option<Re
 fn read_otherwise() -> Reason {
     Reason {
         code: "setting-refused".to_owned(),
-        text: "The server would read its quotes in another way than the file tells. Write the settings out: SET sql_mode = \
+        text: "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
                'MODE,MODE', and SET NAMES utf8mb4."
             .to_owned(),
     }

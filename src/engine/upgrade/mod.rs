@@ -52,7 +52,7 @@ pub struct Wishes {
     pub accept: Vec<String>,
     /// `--confirm-each`.
     pub confirm_each: bool,
-    /// `--watch`; a run that goes on without it watches as long as it was first told to.
+    /// `--watch`; a run that goes on without it watches as long as first requested.
     pub watch: Option<Duration>,
     /// `--gone-balancer`.
     pub gone: Vec<String>,
@@ -61,7 +61,7 @@ pub struct Wishes {
 /// What a person will have answered.
 pub type Answer = Pin<Box<dyn Future<Output = bool>>>;
 
-/// How an upgrade talks to the person in front of it.
+/// How an upgrade talks to the operator.
 pub trait Console {
     /// Takes in an event. `run` is the run's id, once there is one.
     fn tell(&self, run: Option<&str>, event: &UpgradeEvent);
@@ -311,7 +311,7 @@ fn target(survey: &Survey, wishes: &Wishes) -> Result<Target, Failure> {
         let same = offered
             .into_iter()
             .find(|offered| offered.version == asked.version && asked.text == asked.version.to_string());
-        // Who names three numbers is content with any package of them.
+        // A three-part version matches any package revision.
         return Ok(same.map_or(asked, |offered| Target { revision: None, ..offered }));
     }
     if wishes.rollback {

@@ -81,7 +81,7 @@ impl Runner<'_> {
     }
 
     /// Sees that the drain still holds, and sets it again where a balancer has lost it: a reload or a restart forgets
-    /// it, and clients would meet a server that nobody has verified. `answers` says whether the node's server does.
+    /// it, and clients would meet an unverified server. `answers` says whether the node's server does.
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
         let begun = Instant::now();
         while let Some(saved) = self.saved(name) {

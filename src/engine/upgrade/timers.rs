@@ -23,7 +23,7 @@ impl Runner<'_> {
         for node in self.connector.nodes() {
             let name = node.name.as_str();
             let now = self.look_at(name).await.facts.ok().map(|facts| facts.provider_options);
-            // Of the node that is away the journal knows; what it is started with may not be its own.
+            // For the node that is down, use the journal: it may be started with options that are not its own.
             let before = || self.before(name).map(|own| own.provider_options);
             let Some(own) = now.clone().or_else(before) else { continue };
             if evicts(&own) {

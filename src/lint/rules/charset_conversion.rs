@@ -33,7 +33,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let unless = if known { "" } else { ", unless all its columns have that character set and collation already" };
         let wait = wait.map_or(String::new(), |wait| format!(" {wait}"));
         let does = match script.cost(unit).map(|cost| cost.moves) {
-            Some(Moves::Keys) => format!("The indexes of {table} are built anew for {charset}"),
+            Some(Moves::Keys) => format!("The indexes of {table} are rebuilt for {charset}"),
             _ => format!("{table} is copied into {charset}"),
         };
         let longer = if keys_grow(unit) { " Indexes over long texts may no longer fit." } else { "" };

@@ -76,7 +76,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     }
 }
 
-/// What must be true of the indexes that the statement drops and makes again, where nobody knows what they are today: the server
+/// What must be true of the indexes that the statement drops and makes again, where their current form is unknown: the server
 /// compares them.
 fn made_anew(unit: &Unit<'_>) -> Option<String> {
     let (mut dropped, mut added) = (HashSet::new(), Vec::new());
@@ -93,7 +93,7 @@ fn made_anew(unit: &Unit<'_>) -> Option<String> {
     known.then(|| format!("{} {have} the same columns", names.join(" and ")))
 }
 
-/// Whether a column gets another kind of type: that writes every row anew, whatever the character set is.
+/// Whether a column gets another kind of type: that rewrites every row, whatever the character set is.
 fn changes_type(unit: &Unit<'_>) -> bool {
     let (Some(before), Some(after)) = (&unit.before, &unit.after) else { return false };
     let changed = |old: &Column| after.column_by_id(old.id).is_some_and(|new| new.data_type.base != old.data_type.base);
@@ -210,7 +210,7 @@ fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, si
     .help("With ALGORITHM=INSTANT the server refuses rather than copies.");
 }
 
-/// What else the server may have to do where a statement builds an index, and writes a column anew that nobody knows.
+/// What else the server may have to do where a statement builds an index, and redefines an unknown column.
 pub(super) fn or_copies(script: &Script<'_>, unit: &Unit<'_>) -> String {
     let Body::AlterTable(alter) = &unit.ast.body else { return String::new() };
     let builds = script.cost(unit).is_some_and(|cost| cost.moves == Moves::Keys) && may_take_long(script, unit);
@@ -222,9 +222,9 @@ pub(super) fn or_copies(script: &Script<'_>, unit: &Unit<'_>) -> String {
     })
 }
 
-/// How likely it is that a column gets a definition for which every row is written anew.
+/// How likely it is that a column gets a definition for which every row is rewritten.
 fn likely(old: &Ident, column: &ColumnDef) -> Severity {
-    // As a rule a VARCHAR is written anew to make it longer. That is cheap where its length is kept in one byte before and after.
+    // As a rule a VARCHAR is redefined to make it longer. That is cheap where its length is kept in one byte before and after.
     let bytes = match column.data_type.name {
         TypeName::VarChar => column.data_type.length.map(|length| length.saturating_mul(4)),
         TypeName::VarBinary => column.data_type.length,
@@ -236,21 +236,21 @@ fn likely(old: &Ident, column: &ColumnDef) -> Severity {
     if longer || renamed { Severity::Info } else { Severity::Warning }
 }
 
-/// Whether the statement writes the table anew if a column is something else today, and nobody knows whether it is.
+/// Whether a rebuild depends on a column's current definition, and that definition is unknown.
 pub(super) fn may_take_long(script: &Script<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
     let unknown = script.cost(unit).is_some_and(|cost| !cost.known) && !script.is_small(unit);
     unknown && restated(unit, alter).next().is_some() && !guarded(alter)
 }
 
-/// A column that is written anew.
+/// A column that is redefined.
 struct Restated<'u> {
     clause: &'u Clause,
     old: &'u Ident,
     column: &'u ColumnDef,
 }
 
-/// The columns that are written anew, and of which no file says what they were.
+/// The redefined columns whose old definition is in no file.
 fn restated<'u>(unit: &'u Unit<'_>, alter: &'u AlterTable) -> impl Iterator<Item = Restated<'u>> {
     let all = alter.clauses.iter().filter_map(|clause| match &clause.operation {
         Operation::ModifyColumn { column, .. } => Some(Restated { clause, old: &column.name, column }),
@@ -298,7 +298,7 @@ mod tests {
         assert!(found.message.starts_with("`t` may be copied") && found.message.contains("a NULL makes"), "{found:?}");
         for (clauses, severity) in [
             ("MODIFY a VARCHAR(60) NULL, MODIFY b INT NULL", Severity::Warning),
-            // Of VARCHAR(64) the length may take one byte, and of this two.
+            // The length of VARCHAR(64) may take one byte, and the length of this type two.
             ("MODIFY a VARCHAR(255) NULL", Severity::Warning),
             ("CHANGE a b BIGINT", Severity::Warning),
             ("CHANGE a b BIGINT NOT NULL", Severity::Info),
@@ -375,7 +375,7 @@ mod tests {
             found.iter().filter(|finding| finding.rule == "cluster-stall").count()
         };
         assert_eq!(stalls("CREATE INDEX a ON t (a); ALTER TABLE u MODIFY a BIGINT"), 2);
-        // Of a table that nobody knows no other rule says that rows may be NULL.
+        // For an unknown table, no other rule says that rows may be NULL.
         let add = "ALTER TABLE v ADD COLUMN c INT NULL, ALGORITHM=INSTANT; UPDATE v SET c = 1 WHERE id = 1;";
         let found = crate::lint::testing::found(
             "",

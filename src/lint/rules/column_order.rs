@@ -23,7 +23,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Operation::ChangeColumn { old, column, position: Some(position), .. } => (old, column, position),
             _ => continue,
         };
-        // Without the old definition nobody knows whether it moves, and tools that generate statements name the place always.
+        // Without the old definition it is unknown whether it moves, and tools that generate statements name the place always.
         let stays = |table: &Table| {
             let column = table.column(&old.value)?;
             Some(

@@ -29,7 +29,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
         for (place, loss) in script.losses(unit) {
             match loss.lost {
-                // These have rules of their own, and nobody knows what was not understood.
+                // These have rules of their own, and the effect of what was not understood is unknown.
                 Lost::Column { .. } | Lost::Values { .. } | Lost::Unknown => {}
                 Lost::Table { replaced: false } => {
                     match loss.table.as_ref().and_then(|name| copied.get(&name.to_lowercase())) {
@@ -69,7 +69,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             let name = |loss: &&Loss| format!("`{}`", loss.table.as_deref().unwrap_or_default());
             let names: Vec<String> = remade.iter().take(3).map(name).collect();
             let more = if many > names.len() { " and others" } else { "" };
-            format!("{many} tables are dropped with all their rows, and made anew: {}{more}.", names.join(", "))
+            format!("{many} tables are dropped with all their rows, and recreated: {}{more}.", names.join(", "))
         }
     };
     sink.report(place.clone(), text).severity(severity).help(HELP);

@@ -23,7 +23,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         for (place, mut loss) in script.losses(unit) {
             later.look(script, at, &mut loss);
             let (Lost::Column { column, then }, Some(table)) = (&loss.lost, unit.ast.objects.first()) else { continue };
-            // There only since this file: nobody misses it.
+            // This file added it, so nothing depends on it.
             if script.column_before(unit, Deed::MakesColumn, table, column) {
                 continue;
             }

@@ -22,7 +22,7 @@ pub(super) const RULE: Rule = Rule {
 const RUN_BY_ALL: u32 = 50_700;
 /// The oldest series that is still maintained.
 const OLDEST: u32 = 100_600;
-/// Of a longer comment only the beginning is pointed at, in bytes.
+/// The most bytes of a comment that a finding points at.
 const LONGEST: usize = 60;
 
 fn check(script: &Script<'_>, sink: &mut Sink) {

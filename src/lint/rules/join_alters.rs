@@ -18,7 +18,7 @@ pub(super) const RULE: Rule = Rule {
     check: Some(check),
 };
 
-/// Rebuilds of one table, as long as nobody changes its rows between them.
+/// Rebuilds of one table, as long as nothing changes its rows between them.
 struct Chain<'u, 'a> {
     units: Vec<&'u Unit<'a>>,
     /// One statement that does the work of all, where it is certain to.
@@ -68,7 +68,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     }
     for Chain { units, joined } in chains {
         let again = units[1..].iter().find_map(|unit| {
-            // What may fail on its rows says the same of a primary key that is made anew.
+            // What may fail on its rows says the same of a primary key that is recreated.
             let said =
                 script.makes_way_for_a_key(unit) || script.makes_way_for_a_key(units[0]) && makes_key(script, unit);
             Some((unit, script.wait(unit).filter(|_| !said)?))

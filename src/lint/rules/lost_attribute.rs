@@ -61,7 +61,7 @@ fn redefined<'u>(
     let (old, written) = operation.redefined()?;
     let (before, after) =
         (unit.before.as_ref()?.column(&old.value)?, unit.after.as_ref()?.column(&written.name.value)?);
-    // Who changes nothing else wants to be rid of it, and who drops the column later does not need it.
+    // If nothing else changes, the removal is intended. If the column is dropped later, it does not matter.
     let meant = before.data_type == after.data_type && same_name(&before.name, &after.name);
     let lost = lost(before, after, written);
     (!lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name)).then_some(Redefined {

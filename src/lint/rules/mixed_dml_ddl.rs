@@ -62,7 +62,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     };
     // A second run stops at such a row as it stops at a schema change.
     let once = || changes().find(|(unit, dml)| !writes_key(unit, dml) && !runs_twice(unit));
-    // Who wrote a transaction relies on it.
+    // An author who wrote a transaction relies on it.
     let Some((unit, dml)) = transaction.map_or_else(once, |_| Some(first)) else { return };
     let in_vain = match transaction {
         Some(transaction) => {

@@ -74,7 +74,7 @@ pub(super) fn fails_on_null(
     clause: &Clause,
 ) -> Option<String> {
     let (old, column) = clause.operation.redefined()?;
-    // Of a table that is not known `cluster-stall` says what would happen.
+    // For an unknown table, `cluster-stall` says what would happen.
     let was_nullable = unit.before.as_ref()?.column(&old.value)?.nullable;
     if !was_nullable
         || column.nullable != Some(false)

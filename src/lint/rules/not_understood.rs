@@ -1,4 +1,4 @@
-//! Text that a server would refuse, or that nobody here can read.
+//! Text that a server would refuse, or that this tool cannot parse.
 
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};

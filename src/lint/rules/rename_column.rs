@@ -44,7 +44,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let draft = sink
             .report(unit.range(clause.span), message)
             .help("Add a column under the new name, write both, copy the values, and drop the old one later.");
-        // Of the other columns of the statement that is not true.
+        // That does not apply to the statement's other columns.
         if !again {
             draft.column(&from.value);
         }

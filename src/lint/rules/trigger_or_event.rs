@@ -25,7 +25,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 sink.report(
                     unit.head(),
                     "The event runs only on the node where it is created: the others hold it as SLAVESIDE_DISABLED. While that \
-                     node is down, nobody runs it.",
+                     node is down, no node runs it.",
                 )
                 .help("Schedule the work outside of the cluster, or watch that one node runs it: ALTER EVENT .. ENABLE moves it.");
             }

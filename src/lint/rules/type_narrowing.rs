@@ -51,7 +51,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             let wait = script.wait(unit).map_or(String::new(), |wait| {
                 format!(" The server copies the table first, while every write of the cluster waits. {wait}")
             });
-            // Of types that read the same the character sets differ.
+            // If the types print the same, their character sets differ.
             let (old_type, new_type) = (&before.data_type, &after.data_type);
             let same = old_type.to_string() == new_type.to_string() && old_type.charset != new_type.charset;
             let called = |data_type: &ColumnType| match &data_type.charset {

@@ -90,7 +90,7 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
         (
             Severity::Error,
             format!(
-                "Of the rows of {table} that agree in ({columns}) all but one are dropped, and each node chooses which."
+                "Where rows of {table} agree in ({columns}), all but one are dropped, and each node chooses which."
             ),
         )
     } else if widens {
@@ -103,7 +103,7 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     } else {
         let wait = script.wait(unit).map_or(String::new(), |wait| {
             let work = match script.cost(unit).map(|cost| cost.moves) {
-                Some(Moves::Rows) => "writes the table anew",
+                Some(Moves::Rows) => "rebuilds the table",
                 _ => "reads the table and builds an index",
             };
             format!(
@@ -137,12 +137,12 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     if ignore {
         draft.about(Problem::Misfits);
     } else if again {
-        draft.help("Write DROP PRIMARY KEY and ADD PRIMARY KEY into one ALTER TABLE: the table is then written anew once, and never without a key.")
+        draft.help("Write DROP PRIMARY KEY and ADD PRIMARY KEY into one ALTER TABLE: the table is then rebuilt once, and never without a key.")
             .instead(with_key_dropped(script, unit));
     }
 }
 
-/// The key that the statement drops and makes again, where nobody knows what it is today.
+/// The key that the statement drops and makes again, where its current form is unknown.
 fn replaces<'u>(unit: &Unit<'_>, key: &Unique<'u>) -> Option<&'u Ident> {
     let Operation::AddKey(new) = &key.clause?.operation else { return None };
     let name = new.written_name().filter(|_| unit.before.is_none())?;

@@ -37,7 +37,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 continue;
             };
             match script.context.version {
-                // Which release of the series it is nobody said; what came late is missing in some.
+                // The exact release of the series was not given; some releases lack features that were added late.
                 Some(version) if version.is_series() && version.series() == since.series() && since.patch <= STABLE => {
                 }
                 Some(version) if version.is_series() && version.series() == since.series() => {

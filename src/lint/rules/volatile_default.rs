@@ -1,4 +1,4 @@
-//! New columns whose default is computed anew for each row.
+//! New columns whose default is recomputed for each row.
 
 use crate::ddl::ast::{AlterTable, ColumnDef, ColumnKey, DefaultValue, KeyType, Operation};
 use crate::ddl::{own_values, reads_fraction};

@@ -14,7 +14,7 @@ const LONG: u64 = 10;
 
 fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
     let hidden = scene.seen().filter_map(|(name, facts)| Some((name, facts.activity.as_ref().err()?)));
-    notes.hidden("Who is at work", hidden);
+    notes.hidden("Session activity", hidden);
     for (name, facts) in scene.seen() {
         for one in facts.activity.iter().flatten() {
             let age = one.transaction_seconds.unwrap_or(one.seconds);

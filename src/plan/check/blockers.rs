@@ -1,4 +1,4 @@
-//! Nobody holds a lock for which TOI waits without limit: FLUSH TABLES WITH READ LOCK, LOCK TABLES, a backup. One such
+//! No session holds a lock for which TOI waits without limit: FLUSH TABLES WITH READ LOCK, LOCK TABLES, a backup. One such
 //! holder on one node can stop the writes of the whole cluster (measured on 10.11.19).
 //!
 //! Only the plugin `metadata_lock_info` names every holder. Without it most of them show by other signs; what would not
@@ -42,7 +42,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
     half_seen(asked(), notes);
 }
 
-/// Where holders are not told, those who wait for them are.
+/// Where lock holders are not visible, the sessions that wait for them still are.
 fn signs(scene: &Scene<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
     let names_one = |one: &&Activity| one.statement.as_ref().is_some_and(|statement| scene.is_named_in(statement));
     for one in facts.activity.iter().flatten().filter(names_one) {

@@ -44,7 +44,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
                 Verdict::Warned,
                 None,
                 format!("Beside {name} there is {}, which an earlier copy may have left.", left.join(", ")),
-                format!("They are left as they are. If nobody needs them: {}", drops.join(" ")),
+                format!("They are left as they are. If they are not needed: {}", drops.join(" ")),
             );
         }
     }

@@ -1,4 +1,4 @@
-//! The configuration names every member: a node that nobody named would keep the old schema in a roll, and nobody
+//! The configuration names every member: an unlisted node would keep the old schema in a roll, and nothing
 //! would compare it.
 
 use super::{ALWAYS, Check, Look, Nodes, Notes};

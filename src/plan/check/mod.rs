@@ -113,7 +113,7 @@ pub struct Scene<'a> {
     pub tables: &'a [TableName],
     /// The node that is about to leave, at [`Stage::BeforeNode`].
     pub leaving: Option<&'a str>,
-    /// What is known for a plan that copies tables; `None` where nobody looked.
+    /// What is known for a plan that copies tables; `None` if not checked.
     pub copying: Option<&'a CopyFacts>,
 }
 

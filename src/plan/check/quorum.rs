@@ -32,7 +32,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
                  stop."
             );
             let advice = "Add a node or an arbitrator (garbd), or lower pc.weight of that node.";
-            // Who gives a node up in the middle of a run wants the others to have one schema again.
+            // A user who gives up a node in the middle of a run wants the others to have one schema again.
             if scene.plan.without.is_empty() {
                 notes.fail(name, saw, advice);
             } else {

@@ -273,7 +273,7 @@ fn what_does_not_show_without_the_plugin_is_said_and_what_shows_counts() {
         1
     );
     assert!(waiting("INSERT INTO other VALUES (1)").iter().all(|(verdict, _)| *verdict == Verdict::Limited));
-    // A table that is never seen at rest may be locked; another one is nobody's concern.
+    // A table that is never seen at rest may be locked; another one does not matter.
     assert_eq!(look(&|facts| facts.in_use = vec!["app.t".to_owned()]).len(), 2);
     assert_eq!(look(&|facts| facts.in_use = vec!["app.other".to_owned()]).len(), 1);
     // A transaction between two statements does not show what it holds.

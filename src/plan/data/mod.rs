@@ -44,7 +44,7 @@ impl DataCheck {
     /// it destroys data, and a person has to agree.
     pub fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
         let ignore = matches!(&statement.body, Body::AlterTable(alter) if alter.ignore);
-        // Of two rows that agree the server keeps the first. Without a key of their own they stand in another order on each node.
+        // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
         match self.code {
             "too-long" | "out-of-range" | "invalid-characters" | "members-in-use" => ignore || !strict,

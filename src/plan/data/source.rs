@@ -17,7 +17,7 @@ pub(super) enum Value {
     Constant(String),
     /// A number of its own in every row, which the server gives it.
     Counted,
-    /// Nothing that a query could tell, and why.
+    /// No query can determine it; holds the reason.
     Hidden(String),
 }
 
@@ -38,7 +38,7 @@ impl Source<'_> {
     /// What the column of that name holds.
     pub(super) fn value(&self, name: &str) -> Value {
         match (self.rows, self.table) {
-            // Of what is not known the written names are asked; the server says which it does not have.
+            // For an unknown table, query the names as written; the server reports those that it lacks.
             (Rows::In(_, None), None) => Value::Column(name.to_owned()),
             (Rows::In(_, now), Some(table)) => match table.column(name) {
                 Some(column) => value(column, table, now.as_deref(), self.distinct),

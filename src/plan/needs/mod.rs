@@ -75,7 +75,7 @@ impl When {
 /// Something that the account must be allowed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Need {
-    /// Any one of these will do; the first is the one to grant. Empty: nobody knows.
+    /// Any one of these will do; the first is the one to grant. Empty: unknown.
     pub any: Vec<Right>,
     /// When it is needed.
     #[serde(default, skip_serializing_if = "When::is_always")]

@@ -2,7 +2,7 @@
 
 use crate::sql::{Dialect, Token, TokenKind, tokens, unquote};
 
-/// Who a DEFINER clause names.
+/// The account that a DEFINER clause names.
 pub(super) enum Definer {
     /// `'user'@'host'`, as GRANT has it.
     Account(String),

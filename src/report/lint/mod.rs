@@ -59,7 +59,7 @@ struct Placed<'a> {
     end: Position,
     /// The lines of other places of which the same is said.
     also: Vec<usize>,
-    /// Tells this finding from every other one of the run, and stays the same when lines above it come and go.
+    /// Distinguishes this finding from every other one of the run, and stays the same when lines above it come and go.
     fingerprint: String,
 }
 
@@ -69,7 +69,7 @@ fn placed(files: &[LintedFile]) -> Vec<Placed<'_>> {
     for file in files.iter().filter(|file| !file.findings.is_empty()) {
         let lines = LineIndex::new(&file.text);
         let prints = fingerprints(file);
-        // Counted on from finding to finding, so that a long line is not counted anew for each.
+        // Counted on from finding to finding, so that a long line is not counted again for each.
         let mut known = (0, lines.position(&file.text, 0));
         for (finding, fingerprint) in file.findings.iter().zip(prints) {
             let start = lines.position_behind(&file.text, known, finding.span.start);

@@ -9,7 +9,7 @@ use crate::report::track::Stage;
 /// Units of a drawing's height and width.
 const HEIGHT: f64 = 100.0;
 const WIDTH: f64 = 1000.0;
-/// After so many seconds without a measurement a curve begins anew.
+/// After so many seconds without a measurement a curve restarts.
 const SILENCE: f64 = 10.0;
 
 /// How the cluster fared, one chart below the other.
@@ -88,7 +88,7 @@ fn y(value: u64, most: u64) -> f64 {
     HEIGHT - value as f64 / most.max(1) as f64 * (HEIGHT - 2.0)
 }
 
-/// The stretches of time in which the run was at work: between a stop and `resume` nobody measured anything.
+/// The stretches of time in which the run was at work: between a stop and `resume` nothing was measured.
 fn stretches<'a, 'b>(facts: &'a Facts<'b>) -> impl Iterator<Item = &'a [Sampled<'b>]> {
     facts.samples.chunk_by(|one, next| next.at - (one.at + one.point.1 as f64) < SILENCE)
 }
@@ -132,7 +132,7 @@ fn edge(facts: &Facts<'_>, samples: &[Sampled<'_>], heights: &[u64], most: u64) 
     thinned(points).into_iter().map(|(x, y)| format!("{x:.1} {y:.1}")).collect()
 }
 
-/// Two points for each unit of the drawing's width, the highest: more would be seen by nobody, and a day has thousands.
+/// Two points for each unit of the drawing's width, the highest: more would not be visible, and a day has thousands.
 fn thinned(points: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, f64)> {
     let mut kept: Vec<(f64, f64)> = Vec::new();
     for (x, y) in points {

@@ -108,7 +108,7 @@ impl Facts<'_> {
         if let Some(node) = self.story.summary.get("node") {
             return node.as_str();
         }
-        // Nobody was left to write it down: it is the node that something happened to last.
+        // No process survived to record it: it is the node that something happened to last.
         let at_work = |note: &&&Note| {
             note.tone == Tone::Bad || !matches!(note.stage, None | Some(Stage::Serving | Stage::Settling))
         };

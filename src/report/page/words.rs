@@ -124,7 +124,7 @@ pub(super) fn since(time: f64) -> String {
     }
 }
 
-/// What the steps in the journal tell of the nodes, for a run that kept no record: each with its time and its body.
+/// What the steps in the journal say about the nodes, for a run that kept no record: each with its time and its body.
 pub fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: &[String]) -> Vec<Note> {
     let mut notes: Vec<Note> = Vec::new();
     let mut at_last = vec![Stage::Serving; nodes.len()];

@@ -137,7 +137,7 @@ impl Board {
         let leg = self.legs.iter().find(|leg| leg.began.is_some() && leg.ended.is_none());
         let row = leg.and_then(|leg| self.nodes.iter().find(|row| Some(&row.node) == leg.node.as_ref()));
         let at_work = leg.zip(row).and_then(|(leg, row)| match row.stage {
-            // Nobody knows when the last client leaves; until then nothing is done.
+            // It is unknown when the last client leaves; until then nothing is done.
             Stage::Draining => Some(expected(&self.legs, leg)),
             Stage::Changing if !row.measured => row.by_word(now).map(|(_, left)| left),
             _ => None,
@@ -180,7 +180,7 @@ impl Board {
     }
 
     fn enter(&mut self, node: Option<&str>, stage: Stage, at: f64) {
-        // Who settled has done so when the next thing begins.
+        // A settling node counts as settled once the next stage begins.
         for row in &mut self.nodes {
             let other = row.stage == Stage::Settling && node != Some(&row.node);
             if other || node.is_none_or(|node| node == row.node) {

@@ -9,7 +9,7 @@ use super::super::error::Error;
 /// other nodes' appliers.
 const CHUNK: u64 = 20_000;
 
-/// Makes the database anew: `orders` (the big table, empty), `accounts` (one row for each client) and `ledger`.
+/// Recreates the database: `orders` (the big table, empty), `accounts` (one row for each client) and `ledger`.
 ///
 /// # Errors
 /// The node cannot be reached or refuses.

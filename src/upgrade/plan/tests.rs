@@ -199,7 +199,7 @@ fn a_release_or_a_package_of_the_same_numbers_is_not_taken_for_another() {
         assert!(plan.is_done(), "{target}");
         assert!(crate::upgrade::human(&plan).contains("Nothing to do"), "{target}");
     }
-    // It is not known, and nobody claims that nothing is to be done.
+    // It is not known, and the plan does not claim that nothing is to be done.
     let unsure = check(on("10.11.19-MariaDB-log", "10.11.19-1.el9"), "package-revision", Finding::Unknown);
     let said = crate::upgrade::human(&unsure);
     assert!(said.contains("--accept package-revision") && !said.contains("Nothing to do"), "{said}");

@@ -160,7 +160,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
         known.insert_if(!finds_rows, Fact::GainsAutoIncrementOfKey);
     }
     known.insert_if(old.without_versioning != new.without_versioning, Fact::ChangesColumnVersioning);
-    // A generated column that reads a default is computed anew, whichever column the clause is about.
+    // A generated column that reads a default is recomputed, whichever column the clause is about.
     known.insert_if(reads_default(before, old) && redefines_any(change), Fact::ChangesStoredExpression);
     let metadata = old.default != new.default
         || old.comment != new.comment

@@ -54,7 +54,7 @@ pub(super) fn constraints(known: &mut Known, change: &Change<'_>) {
     known.insert_if(before.versioning.is_some() && after.versioning.is_none(), Fact::DropsVersioning);
 }
 
-/// A foreign key's name without that of the table, which InnoDB puts in front where none was written and which follows
+/// A foreign key's name without that of the table, which InnoDB prepends where none was written and which follows
 /// the table's own.
 fn own_name(table: &Table, key: &ForeignKey) -> String {
     let name = key.name.to_ascii_lowercase();

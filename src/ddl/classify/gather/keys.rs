@@ -142,7 +142,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
     let clustered_after = clustered_key(after).map(|key| key.id);
     // Rows stay in their order when another key over the same columns takes over.
     let same_order = match (clustered_key(before), clustered_key(after)) {
-        // A primary key that is written anew is built anew where its options differ.
+        // A primary key that is redefined is rebuilt where its options differ.
         (Some(a), Some(b)) => {
             // The columns of a period come after those that are named.
             a.parts == b.parts
@@ -220,7 +220,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
     known.insert_if(by_expression && versioning_changes, Fact::ChangesPartitioning);
     // Another unique key takes the place of the one that stood for a primary key.
     known.insert_if(clustered_gone && clustered_after.is_some(), Fact::AddsClusteredKey);
-    // A key whose column is dropped and added again under the same name stays, and is built anew.
+    // A key whose column is dropped and added again under the same name stays, and is rebuilt.
     let replaced = |id: ColumnId| {
         after.column_by_id(id).is_none()
             && before

@@ -37,7 +37,7 @@ const METADATA_OPTIONS: &[&str] = &[
 ];
 
 pub(super) fn statement(known: &mut Known, operations: &[&Operation], before: Option<&Table>) {
-    // The key whose name decides: dropped, even to be added again, it has the rows placed anew. Source:
+    // The key whose name decides: dropping it, even to add it again, redistributes the rows. Source:
     // prep_alter_part_table() in sql/sql_partition.cc; measured.
     let placing = before
         .filter(|table| table.partitioning.as_ref().is_some_and(|by| places_by_primary_key(&by.method)))
@@ -90,7 +90,7 @@ pub(super) fn statement(known: &mut Known, operations: &[&Operation], before: Op
     known.insert_if(drops && adds, Fact::NamesPrimaryKeyTwice);
 }
 
-/// Whether dropping the primary key has the rows placed anew: partitions by an expression, by time, or by the primary key itself.
+/// Whether dropping the primary key redistributes the rows: partitions by an expression, by time, or by the primary key itself.
 /// Those by columns stay as they are. Measured.
 pub(super) fn places_by_primary_key(method: &PartitionMethod) -> bool {
     match method {

@@ -99,7 +99,7 @@ fn to_days(day: &str) -> Option<i128> {
     Some(365 * whole_years + 31 * (month - 1) + day - shift + year / 4 - (year / 100 + 1) * 3 / 4)
 }
 
-/// Whether one list of values is below the other; `None` where a server has to tell.
+/// Whether one list of values is below the other; `None` where only a server can decide.
 pub(super) fn below(one: &[Bound], other: &[Bound]) -> Option<bool> {
     for (low, high) in one.iter().zip(other) {
         let order = match (low, high) {

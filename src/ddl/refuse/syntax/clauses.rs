@@ -57,7 +57,7 @@ pub(super) fn way(algorithm: Option<&str>, lock: Option<&str>) -> Option<Refusal
 }
 
 /// Which mistake made a clause unreadable, where it is one of the usual.
-/// `before` is the clause in front of it.
+/// `before` is the clause that precedes it.
 pub(super) fn mistaken(words: Words<'_>, span: Span, before: Option<&Operation>) -> Option<Refusal> {
     let refuse = |index: usize, text: String| Some(Refusal::syntax(words.span(index).or(Some(span)), text));
     if words.tokens.is_empty() || words.punct(0, b',') {
@@ -211,7 +211,7 @@ fn altered(words: Words<'_>) -> Option<Refusal> {
     if words.is_any(said, &["SET", "DROP"]) && nulls || typed || bare {
         return refuse(
             said,
-            format!("Type and NULL are changed by writing the column anew: MODIFY COLUMN {column} .."),
+            format!("To change the type or NULL, redefine the whole column: MODIFY COLUMN {column} .."),
         );
     }
     None
