@@ -126,16 +126,19 @@ pub(super) fn gather(script: &Script<'_>, findings: &mut Vec<Finding>) {
     for (first, names) in others {
         let more = if names.len() > NAMED { format!(" and {} others", names.len() - NAMED) } else { String::new() };
         let names = names[..names.len().min(NAMED)].join(", ");
-        kept[first].message.push_str(&format!(" The same goes for {names}{more}."));
+        kept[first].message.push_str(&format!("{OTHER_COLUMNS}{names}{more}."));
     }
     *findings = kept;
 }
+
+const OTHER_COLUMNS: &str = " The same goes for ";
 
 /// So many other columns or lines are named.
 const NAMED: usize = 12;
 
 /// A message without the names in it, and without what else is particular to one place: lists of columns, and numbers.
 fn alike(message: &str) -> (String, String) {
+    let message = message.split(OTHER_COLUMNS).next().unwrap_or_default();
     let named: String = message.split('`').step_by(2).collect::<Vec<_>>().join("`");
     let lists = named.split('(').enumerate();
     let plain: String = lists

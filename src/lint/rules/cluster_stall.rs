@@ -379,7 +379,7 @@ mod tests {
         let add = "ALTER TABLE v ADD COLUMN c INT NULL, ALGORITHM=INSTANT; UPDATE v SET c = 1 WHERE id = 1;";
         let found = crate::lint::testing::found(
             "",
-            &format!("{add} ALTER TABLE v MODIFY c INT NOT NULL; CREATE INDEX a ON v (b)"),
+            &format!("{add} ALTER TABLE v MODIFY c INT NOT NULL DEFAULT 0; CREATE INDEX a ON v (b)"),
         );
         assert_eq!(found.iter().filter(|finding| finding.rule == "cluster-stall").count(), 2, "{found:?}");
         // A comment speaks of its own statement.

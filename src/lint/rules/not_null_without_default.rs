@@ -17,7 +17,9 @@ pub(super) const RULE: Rule = Rule {
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
         let Some(column) = unknown_to_application(script, unit, alter, clause) else { continue };
-        let fails = fails_on_null(script, unit, alter, clause).map(|fails| format!(" {fails}"));
+        let fails = fails_on_null(script, unit, alter, clause);
+        let question = fails.as_ref().and_then(|_| script.ask(unit, Some(clause), "nulls"));
+        let fails = fails.or_else(|| rebuilds(script, unit, clause)).map(|fails| format!(" {fails}"));
         let message = format!(
             "The running application does not know {} of {}, and its INSERTs fail without a value for it.{}",
             quoted(&column.name),
@@ -29,9 +31,19 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             .column(&column.name.value)
             .help("Give it a DEFAULT, or let it be NULL until every application writes it.");
         if fails.is_some() {
-            draft.tells(Problem::Stall).asks(script.ask(unit, Some(clause), "nulls"));
+            draft.tells(Problem::Stall).asks(question);
         }
     }
+}
+
+/// What NOT NULL costs where the file has filled the column, or the table is not known.
+fn rebuilds(script: &Script<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
+    clause.operation.redefined()?;
+    script.cost(unit)?.reasons.iter().find(|reason| reason.code == "not-null")?;
+    let wait = script.wait(unit)?;
+    Some(format!(
+        "NOT NULL rebuilds the table while every write of the cluster waits, and fails on the first NULL. {wait}"
+    ))
 }
 
 /// The column that needs a value after the clause, where the running application cannot know that.

@@ -59,7 +59,7 @@ pub(super) fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>
             }
             "NOT" | "NULL" | "DEFAULT" | "AUTO_INCREMENT" | "PRIMARY" | "ON" => {
                 let word = if word == "NOT" { "NOT NULL" } else { &word };
-                format!("A computed column takes no {word}.")
+                format!("MariaDB has no {word} for a computed column.")
             }
             // A check or a reference follows, with words of its own.
             "CHECK" | "CONSTRAINT" | "REFERENCES" | "COMMENT" => return,
