@@ -5,7 +5,6 @@ use crate::ddl::NEW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
 use crate::plan::PlannedStatement;
 use crate::plan::facts::TableName;
-use crate::sql::Dialect;
 use crate::verify::{Definition, Object, ObjectKind, Scope};
 
 /// The objects that a pass is about.
@@ -40,19 +39,9 @@ fn is_on_users(kind: Kind) -> bool {
     )
 }
 
-/// The table that a new trigger is for: it must be free, too.
-fn table_of_trigger(statement: &PlannedStatement, dialect: Dialect) -> Option<TableName> {
-    if statement.kind != Kind::CreateTrigger {
-        return None;
-    }
-    let tree = crate::ddl::parse(&statement.execute, dialect);
-    let table = tree.objects.get(1)?;
-    Some(TableName::new(table.database_or(statement.database.as_deref())?, &table.name.value))
-}
-
 /// The objects that these statements are about. Where one names no table, or may touch more than it names, all objects
 /// of its database are.
-pub(super) fn objects(statements: &[&PlannedStatement], dialect: Dialect) -> Objects {
+pub(super) fn objects(statements: &[&PlannedStatement]) -> Objects {
     let mut tables: Vec<TableName> = Vec::new();
     let mut databases: Vec<String> = Vec::new();
     let mut wide = false;
@@ -64,24 +53,23 @@ pub(super) fn objects(statements: &[&PlannedStatement], dialect: Dialect) -> Obj
         }
         hiding.extend(statement.new_column.iter().map(|change| change.table.clone()));
         users |= is_on_users(statement.kind);
-        // What is no table, and has no dot, is a database.
-        let TableName { database, table } =
-            statement.table().unwrap_or_else(|| TableName::new(statement.object.as_deref().unwrap_or_default(), ""));
         wide |= statement.reaches_others;
-        let database = if database.is_empty() { statement.database.clone().unwrap_or_default() } else { database };
-        if !database.is_empty() && !databases.contains(&database) {
-            databases.push(database.clone());
-        }
-        for table in std::iter::once(&TableName::new(database, table)).chain(&statement.tables) {
-            if !table.table.is_empty() && !tables.contains(table) {
+        let default = statement.database.iter().filter(|_| statement.names.is_empty());
+        databases.extend(statement.names.iter().map(|name| &name.database).chain(default).cloned());
+        for table in statement.names.iter().take(1).chain(&statement.tables) {
+            if !tables.contains(table) {
                 tables.push(table.clone());
             }
         }
     }
+    databases.sort();
+    databases.dedup();
     let mut scope =
         if wide || tables.is_empty() { Scope::of_databases(databases) } else { Scope::of_tables(tables.clone()) };
     scope.users = users;
-    tables.extend(statements.iter().filter_map(|statement| table_of_trigger(statement, dialect)));
+    // The table of a new trigger must be free, too.
+    let triggers = statements.iter().filter(|statement| statement.kind == Kind::CreateTrigger);
+    tables.extend(triggers.filter_map(|statement| statement.names.get(1).cloned()));
     Objects { tables, scope, passing, hiding }
 }
 

@@ -25,7 +25,7 @@ impl Crew<'_> {
             self.keep_drained(flight.node).await;
         }
         let statements = self.statements(state.pass);
-        let objects = objects(&statements, self.plan.dialect());
+        let objects = objects(&statements);
         let mut looks = self.looks(&objects).await;
         if let Some(away) = state.nodes.iter().position(|node| !node.at_home()) {
             match &looks[away] {
@@ -197,7 +197,7 @@ impl Crew<'_> {
 
     /// Reads the fingerprint of the pass's objects on one node.
     pub(super) async fn compare(&mut self, node: usize, pass: usize) -> Answer {
-        let objects = objects(&self.statements(pass), self.plan.dialect());
+        let objects = objects(&self.statements(pass));
         let read = match self.observer(node).await {
             Ok(observer) => fingerprint(observer, &objects).await,
             Err(error) => Err(error),

@@ -156,7 +156,7 @@ async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Look>, Cluste
 impl Crew<'_> {
     /// Waits until nothing on any node could hold the statement up.
     pub(super) async fn clear(&mut self, pass: usize) -> Answer {
-        let objects = objects(&self.statements(pass), self.plan.dialect());
+        let objects = objects(&self.statements(pass));
         let mut started = Instant::now();
         let (mut told, mut closed) = (false, false);
         let mut watched: Vec<InUse> = Vec::new();

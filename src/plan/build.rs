@@ -104,6 +104,7 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
         database: draft.database,
         kind: draft.kind,
         object: draft.object,
+        names: draft.names,
         tables: draft.tables,
         operations: draft.operations,
         must_show: draft.must_show,

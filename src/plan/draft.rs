@@ -36,6 +36,8 @@ pub struct Draft {
     pub kind: Kind,
     /// What it acts on, for people.
     pub object: Option<String>,
+    /// The objects that it makes, changes or drops; `object` is the first.
+    pub names: Vec<TableName>,
     /// What it acts on, where that needs a database and none is in force.
     pub homeless: Option<String>,
     /// The tables that it concerns, those whose database is known.

@@ -33,6 +33,7 @@ impl Draft {
         self.tables = rows::tables(&change.named, database);
         self.needs = rows::needs(change, database);
         let changed = rows::tables(&change.changed, database);
+        self.names.clone_from(&changed);
         self.object = changed.first().map(ToString::to_string);
         // An INSERT adds as many rows as its query reads, about.
         let adds = matches!(change.verb, Verb::Insert | Verb::Replace) && !change.lists;
@@ -260,6 +261,11 @@ impl<'c> Reader<'c> {
             session: self.session.clone(),
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
+            names: tree
+                .touched()
+                .iter()
+                .filter_map(|name| Some(TableName::new(name.database_or(database)?, &name.name.value)))
+                .collect(),
             homeless: homeless(tree, database),
             rows: None,
             tables: tables_of(tree, database),

@@ -199,8 +199,11 @@ pub struct PlannedStatement {
     pub database: Option<String>,
     /// What its head says.
     pub kind: Kind,
-    /// `db.table`, where there is one.
+    /// `db.table`, where there is one, as it is shown. A name may hold a dot, so nothing takes this text apart.
     pub object: Option<String>,
+    /// The objects that it makes, changes or drops, of any kind; `object` is the first. A new trigger is followed by its table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<TableName>,
     /// The tables that it concerns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableName>,
@@ -297,16 +300,14 @@ impl PlannedStatement {
         !self.idle
     }
 
+    /// The table that it is about. A plan of an earlier version has no `names`.
+    pub fn table(&self) -> Option<TableName> {
+        self.names.first().or(self.tables.first()).cloned()
+    }
+
     /// What each clause does, in a word: `add_column`.
     pub fn clauses(&self) -> impl Iterator<Item = &str> {
         self.operations.iter().filter_map(|clause| clause.get("op")?.as_str())
-    }
-
-    /// The table that `object` names. A name may hold a dot itself, so the tables that the statement concerns decide.
-    pub fn table(&self) -> Option<TableName> {
-        let object = self.object.as_deref()?;
-        let named = self.tables.iter().find(|table| format!("{}.{}", table.database, table.table) == object);
-        named.cloned().or_else(|| object.split_once('.').map(|(database, table)| TableName::new(database, table)))
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
     let left = left_by(&statements, dialect);
     let node = choose_node(connector).await?;
-    let scope = objects(&statements, dialect).scope;
+    let scope = objects(&statements).scope;
     let seen = connector.look(&node, async |session| snapshot(session, &scope).await).await?;
     Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))
 }
