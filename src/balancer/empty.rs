@@ -38,7 +38,7 @@ pub struct Emptied {
     pub repaired: Vec<String>,
 }
 
-/// What is reported while a node is being emptied.
+/// What is reported while a node is being emptied, each time that a count changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// Time since the drain.
@@ -69,6 +69,7 @@ impl Fleet {
         let mut emptied = Emptied::default();
         let mut unseen = None;
         let mut shut = false;
+        let mut reported = None;
         loop {
             let watch = match self.watch(saved).await {
                 Ok(watch) => {
@@ -88,7 +89,10 @@ impl Fleet {
             let now = started.elapsed();
             emptied.repaired.extend(watch.repaired.iter().cloned());
             shut &= watch.holds;
-            progress(Progress { after: now, sessions: watch.sessions, clients: there.len() });
+            let counts = (watch.sessions, there.len());
+            if reported.replace(counts) != Some(counts) {
+                progress(Progress { after: now, sessions: watch.sessions, clients: there.len() });
+            }
             match proof.look(now, &watch, &there) {
                 Next::Empty => {
                     // No session is left to cut; from here on, block even those that a drain lets through.

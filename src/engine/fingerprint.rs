@@ -54,8 +54,8 @@ pub(super) fn objects(statements: &[&PlannedStatement]) -> Objects {
         hiding.extend(statement.new_column.iter().map(|change| change.table.clone()));
         users |= is_on_users(statement.kind);
         wide |= statement.reaches_others;
-        let default = statement.database.iter().filter(|_| statement.names.is_empty());
-        databases.extend(statement.names.iter().map(|name| &name.database).chain(default).cloned());
+        databases.extend(statement.table().map(|table| table.database).or_else(|| statement.database.clone()));
+        databases.extend(statement.names.iter().map(|name| name.database.clone()));
         for table in statement.names.iter().take(1).chain(&statement.tables) {
             if !tables.contains(table) {
                 tables.push(table.clone());
@@ -104,28 +104,27 @@ mod tests {
 
     use super::*;
 
-    fn statement(kind: &str, object: &str, tables: &[TableName]) -> PlannedStatement {
+    fn statement(kind: &str, names: &[TableName]) -> PlannedStatement {
         serde_json::from_value(json!({
-            "index": 1, "file": "-e", "line": 1, "sql": "", "kind": kind, "object": object, "tables": tables,
+            "index": 1, "file": "-e", "line": 1, "sql": "", "kind": kind, "object": null, "names": names,
             "operations": [], "algorithm": null, "lock": null,
             "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
-            "method": "RSU", "reasons": [], "execute": "", "reaches_others": false, "estimate": {},
+            "method": "RSU", "reasons": [], "execute": "", "reaches_others": kind == "drop_table", "estimate": {},
         }))
         .unwrap()
     }
 
     #[test]
     fn names_may_hold_dots() {
-        let dialect = Dialect::new(crate::sql::ServerVersion::new(10, 11, 19));
         for (database, table) in [("a.b", "t"), ("a", "b.t"), ("a", "t")] {
-            let name = TableName::new(database, table);
-            let found = objects(
-                &[&statement("alter_table", &format!("{database}.{table}"), std::slice::from_ref(&name))],
-                dialect,
-            );
-            assert_eq!(found.tables, [name]);
+            let names = [TableName::new(database, table)];
+            assert_eq!(objects(&[&statement("create_view", &names)]).tables, names);
         }
-        // Without a list of tables the first dot is the one between the names.
-        assert_eq!(objects(&[&statement("create_view", "a.v", &[])], dialect).tables, [TableName::new("a", "v")]);
+    }
+
+    #[test]
+    fn every_database_of_a_statement_is_compared() {
+        let scope = objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
+        assert!(scope.has_database("a") && scope.has_database("b") && !scope.has_database("c"));
     }
 }

@@ -30,26 +30,28 @@ async fn unfit(session: &mut Session) -> Result<Option<String>, ClusterError> {
     Ok(Some(why.to_owned()))
 }
 
-fn kept(name: &str, why: &str) -> String {
-    sentence(format!("Node {name} is kept from clients: {why}"))
-}
-
 /// Waits until a node may have clients.
 ///
 /// # Errors
 /// Why it may not.
-async fn ready(connector: &Connector, name: &str, within: Duration) -> Result<(), String> {
+async fn ready(
+    connector: &Connector,
+    name: &str,
+    within: Duration,
+    mut meanwhile: impl AsyncFnMut(),
+) -> Result<(), String> {
     let deadline = Instant::now() + within;
     loop {
-        let look = async { unfit(&mut connector.observer(connector.node(name)?).await?).await };
+        let look = async { connector.look(connector.node(name)?, unfit).await };
         let why = match look.await {
             Ok(None) => return Ok(()),
             Ok(Some(why)) => why,
             Err(error) => error.to_string(),
         };
         if Instant::now() > deadline {
-            return Err(kept(name, &why));
+            return Err(sentence(format!("Node {name} is kept from clients: {why}")));
         }
+        meanwhile().await;
         sleep(LOOK).await;
     }
 }
@@ -60,7 +62,7 @@ async fn ready(connector: &Connector, name: &str, within: Duration) -> Result<()
 /// Why it does not.
 pub(super) async fn may_serve(connector: &Connector, saved: &FleetSaved) -> Result<(), Error> {
     let refused = |why: String| Error::new(Trouble::Refused, format!("node {}", saved.node), why);
-    ready(connector, &saved.node, READY_WITHIN).await.map_err(refused)
+    ready(connector, &saved.node, READY_WITHIN, async || ()).await.map_err(refused)
 }
 
 /// Gives a node that is ready back to every balancer, and waits until it serves.
@@ -79,23 +81,8 @@ impl Crew<'_> {
     /// # Errors
     /// Why it may not.
     pub(super) async fn ready_for_clients(&mut self, node: usize) -> Result<(), String> {
-        let deadline = Instant::now() + self.plan.policy.drain_timeout.max(BY_ITSELF * 2);
-        loop {
-            let look = match self.observer(node).await {
-                Ok(observer) => unfit(observer).await,
-                Err(error) => Err(error),
-            };
-            let why = match look {
-                Ok(None) => return Ok(()),
-                Ok(Some(why)) => why,
-                Err(error) => error.to_string(),
-            };
-            if Instant::now() > deadline {
-                return Err(kept(&self.name(node), &why));
-            }
-            self.rejoin(node).await;
-            sleep(LOOK).await;
-        }
+        let (connector, within) = (self.nodes.connector.clone(), self.plan.policy.drain_timeout.max(BY_ITSELF * 2));
+        ready(&connector, &self.name(node), within, async || self.rejoin(node).await).await
     }
 
     /// A node whose DDL ended while the others had no quorum stays alone for ever: it was paused when they came back. It is

@@ -254,15 +254,10 @@ async fn hold_empty(
     let mut session = connector.observer(connector.node(&saved.node)?).await?;
     let mut clients = ProcessList::new(&mut session, ours, fleet.monitors().await?);
     let rules = Rules::from(&settings.policy);
-    let (mut told, name) = (usize::MAX, saved.node.clone());
-    let progress = |now: Progress| {
-        if now.clients != told {
-            told = now.clients;
-            let (node, sessions) = (name.clone(), None);
-            watch.tell(Event::DrainProgress { node, clients: now.clients, sessions });
-            let after = now.after.as_secs_f64();
-            tell(passing(format!("{after:.1} s: {} client connection(s) on {name}.", now.clients)));
-        }
+    let name = saved.node.clone();
+    let progress = |Progress { sessions, clients, after, .. }| {
+        watch.tell(Event::DrainProgress { node: name.clone(), clients, sessions });
+        tell(passing(format!("{:.1} s: {clients} client connection(s) on {name}.", after.as_secs_f64())));
     };
     let emptied = fleet.wait_until_empty(saved, &mut clients, rules, progress).await?;
     write_down(writer, saved).await?;

@@ -1,6 +1,6 @@
 //! A node goes out of rotation, and comes back.
 
-use crate::balancer::{Error, FleetSaved, Rules, Trouble};
+use crate::balancer::{Error, FleetSaved, Progress, Rules, Trouble};
 use crate::run::{Answer, Event, Fault, FaultKind};
 
 use super::clients::ProcessList;
@@ -101,30 +101,16 @@ impl Crew<'_> {
         let Some(mut session) = self.nodes.observers[node].take() else {
             return Err(failed("There is no session with the node."));
         };
-        let (progress, mut reports) = tokio::sync::mpsc::unbounded_channel();
-        let outcome = {
-            let mut list = ProcessList::new(&mut session, ours, monitors);
-            let fleet = &self.fleet;
-            let work = fleet.wait_until_empty(&mut saved, &mut list, rules, move |seen| {
-                let _ = progress.send(seen);
-            });
-            tokio::pin!(work);
-            let mut told = None;
-            loop {
-                tokio::select! {
-                    biased;
-                    Some(seen) = reports.recv() => {
-                        let now = (seen.sessions, seen.clients);
-                        if told != Some(now) && seen.clients > 0 {
-                            told = Some(now);
-                            let (node, sessions, clients) = (name.clone(), seen.sessions, seen.clients);
-                            self.reporter.tell(Event::DrainProgress { node, sessions, clients });
-                        }
-                    }
-                    () = stop.asked() => break None,
-                    outcome = &mut work => break Some(outcome),
-                }
+        let mut list = ProcessList::new(&mut session, ours, monitors);
+        let report = |Progress { sessions, clients, .. }| {
+            if clients > 0 {
+                self.reporter.tell(Event::DrainProgress { node: name.clone(), sessions, clients });
             }
+        };
+        let outcome = tokio::select! {
+            biased;
+            () = stop.asked() => None,
+            outcome = self.fleet.wait_until_empty(&mut saved, &mut list, rules, report) => Some(outcome),
         };
         self.nodes.observers[node] = Some(session);
         self.roll.rotation.insert(name, saved);
