@@ -24,7 +24,7 @@ pub(super) struct Command {
 
 /// What was found before a drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct BeforeDrain {
     state: Standing,
 }
 
@@ -142,7 +142,7 @@ impl Command {
         ))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a Found, Error> {
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Command(found) => Ok(found),
             _ => Err(super::other_kind(&self.label)),
@@ -182,7 +182,7 @@ impl Balancer for Command {
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Command(Found { state: self.state(node).await?.state })) })
+        Box::pin(async move { Ok(SavedState::Command(BeforeDrain { state: self.state(node).await?.state })) })
     }
 
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

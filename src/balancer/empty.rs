@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::fleet::{PAST_THE_DRAIN, UNSEEN};
-use super::proof::{Client, EVERY, Next, Proof, Rules, by_user_and_host};
+use super::idle::{Client, EVERY, Next, Proof, Rules, by_user_and_host};
 use super::{Error, Fleet, FleetSaved, Pending, Trouble, Watch};
 use crate::plan::AfterDrainTimeout;
 

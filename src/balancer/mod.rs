@@ -11,10 +11,10 @@ mod error;
 mod find;
 mod fleet;
 mod haproxy;
+mod idle;
 mod maxscale;
 mod open;
 mod password;
-mod proof;
 mod proxysql;
 mod view;
 
@@ -30,7 +30,7 @@ pub use empty::{Clients, Emptied, Progress};
 pub use error::{Error, Trouble};
 pub use find::find;
 pub use fleet::{Fleet, FleetSaved, Permit};
-pub use proof::{Client, Next, Proof, Rules, by_user_and_host};
+pub use idle::{Client, Next, Proof, Rules, by_user_and_host};
 pub use view::{NodeView, Place, Standing, View};
 
 /// Every address of every node, `IP:PORT`.
@@ -123,13 +123,13 @@ pub trait Balancer: Send + Sync {
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum SavedState {
     /// The servers of a HAProxy.
-    Haproxy(haproxy::Found),
+    Haproxy(haproxy::BeforeDrain),
     /// The tables of a ProxySQL.
-    Proxysql(proxysql::Found),
+    Proxysql(proxysql::BeforeDrain),
     /// A server of a MaxScale.
-    Maxscale(maxscale::Found),
+    Maxscale(maxscale::BeforeDrain),
     /// What a script said.
-    Command(command::Found),
+    Command(command::BeforeDrain),
 }
 
 /// Queries that a balancer has seen.

@@ -68,7 +68,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             output::print(&format!("{first}{}", report::plan::human(&shown, &findings, global.detail(), style)))?;
         }
         Format::Json => {
-            output::print_json(&Answer { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
+            output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
         }
     }
     let refused = plan.statements.iter().any(|statement| statement.method == Method::Refuse);
@@ -92,7 +92,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 /// What `--format json` prints.
 #[derive(serde::Serialize)]
-struct Answer<'a> {
+struct PlanJson<'a> {
     #[serde(flatten)]
     plan: &'a Plan,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]

@@ -12,7 +12,7 @@ use super::output::{self, Format, print, print_json, print_last_word};
 use super::resume::Gone;
 use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
-use crate::engine::upgrade::{Answer, Console, EventKind, Report, UpgradeEvent, Upgrader, Wishes, status};
+use crate::engine::upgrade::{Confirmation, Console, EventKind, Report, UpgradeEvent, Upgrader, Wishes, status};
 use crate::engine::{announce, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::upgrade::{Finding, UpgradePlan, human};
@@ -317,7 +317,7 @@ impl Console for Screen {
         }
     }
 
-    fn ask(&self, question: &str) -> Answer {
+    fn ask(&self, question: &str) -> Confirmation {
         let question = question.to_owned();
         let paused = self.lines.pause();
         // A thread of its own, which is not joined when the run ends before the answer.

@@ -73,7 +73,7 @@ enum Next {
 
 /// An answer on its way.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     form: Form,
     next: Next,
     /// The packet before this one was too long for one, and goes on.
@@ -86,7 +86,7 @@ pub(super) struct Answer {
     pub(super) failed: bool,
 }
 
-impl Answer {
+impl Response {
     /// The answer to a command; `None` where there is none.
     pub(super) fn new(kind: Kind, form: Form) -> Option<Self> {
         let next = match kind {
@@ -246,7 +246,7 @@ mod tests {
 
     /// The steps of an answer whose packets are these.
     fn steps(kind: Kind, form: Form, packets: &[&[u8]]) -> Vec<Step> {
-        let mut answer = Answer::new(kind, form).unwrap();
+        let mut answer = Response::new(kind, form).unwrap();
         packets.iter().map(|packet| answer.packet(packet, packet.len())).collect()
     }
 
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_long_row_that_goes_on_is_no_end() {
-        let mut answer = Answer::new(Kind::Rows, LONG).unwrap();
+        let mut answer = Response::new(Kind::Rows, LONG).unwrap();
         assert_eq!(answer.packet(&[0xFE, 1], crate::wire::LONGEST), Step::More);
         assert_eq!(answer.packet(EOF, EOF.len()), Step::More);
         assert_eq!(answer.packet(EOF, EOF.len()), Step::End);
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn the_state_of_the_session_is_read() {
-        let mut answer = Answer::new(Kind::Results, LONG).unwrap();
+        let mut answer = Response::new(Kind::Results, LONG).unwrap();
         answer.packet(&[0, 0xFC, 1, 1, 7, 3, 0, 0, 0], 9);
         assert_eq!((answer.status, answer.status_at), (Some(3), Some(5)));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::answer::{Answer, Form, Kind, MORE_RESULTS, Step};
+use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
 use super::asked::{Asked, Prepared, asked};
 use super::lane::{LOOK, Lane, Reply};
 use super::{Change, Hall, Request, Seat};
@@ -476,7 +476,7 @@ impl Client {
     async fn pass(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
         let mut lane = self.lane.lock().await;
         lane.wire.send(&message.packets()).await?;
-        let Some(mut answer) = Answer::new(kind, Form { short: lane.agreed.short }) else { return Ok(()) };
+        let Some(mut answer) = Response::new(kind, Form { short: lane.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut lane.wire, &mut self.wire, &mut answer).await;
         lane.status = answer.status.unwrap_or(lane.status);
         ended
@@ -504,7 +504,7 @@ async fn lock_again(lane: &mut Lane, locks: &str, dialect: Dialect) -> io::Resul
 }
 
 /// Passes an answer on while it comes in, however long it is.
-async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Answer) -> io::Result<()> {
+async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Response) -> io::Result<()> {
     // What is still to come of the packet that was looked at last, and what follows from it.
     let (mut rest, mut step) = (0, Step::More);
     loop {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::answer::{AUTOCOMMIT, Answer, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Step, number};
+use super::answer::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, Step, number};
 use crate::wire::{Agreed, HEAD, Wire, packets, read_head};
 
 /// How many bytes of a packet are looked at.
@@ -115,7 +115,7 @@ impl Lane {
         }
         self.wire.send(&packets(0, command)).await?;
         let mut reply = Reply::default();
-        let Some(mut answer) = Answer::new(kind, Form { short: self.agreed.short }) else {
+        let Some(mut answer) = Response::new(kind, Form { short: self.agreed.short }) else {
             self.busy = false;
             return Ok(reply);
         };

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::crew::Crew;
+use super::executor::Executor;
 use super::journal_writer::JournalWriter;
 use super::migrate::Errand;
 use super::open::refuse_open;
@@ -95,23 +95,23 @@ pub(super) async fn apply_for(
         tape.is_part();
     }
     let mut sink = Recorded { tape: tape.clone(), sink };
-    let mut crew = Crew::new(connector.clone(), fleet, plan, &mut sink)?;
-    crew.errand = errand;
-    crew.adopt(match around {
+    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
+    executor.errand = errand;
+    executor.adopt(match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
             around.begin_inner(new).await.map_err(|error| Failure::refused(format!("{error} Nothing was changed.")))?
         }
         None => JournalWriter::begin(connector, settings, new).await?,
     });
-    crew.watch(tape).await;
+    executor.watch(tape).await;
     let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
-    Ok(go(crew, machine, "apply", title, Vec::new(), signals).await)
+    Ok(go(executor, machine, "apply", title, Vec::new(), signals).await)
 }
 
 /// Drives a run to its end, and writes down how it ended. `left` is what was left to do of one that was taken over.
 pub(super) async fn go(
-    mut crew: Crew<'_>,
+    mut executor: Executor<'_>,
     mut machine: Machine,
     command: &'static str,
     title: String,
@@ -121,19 +121,19 @@ pub(super) async fn go(
     let started = Event::RunStarted {
         command,
         title,
-        statements: crew.plan.statements.len(),
-        passes: crew.plan.passes.len(),
-        nodes: crew.plan.nodes.clone(),
+        statements: executor.plan.statements.len(),
+        passes: executor.plan.passes.len(),
+        nodes: executor.plan.nodes.clone(),
     };
-    crew.tell(started);
+    executor.tell(started);
     // A user who was not prompted has not seen what is left to do.
     for statement in left {
-        crew.hint(format!("left to do: {statement}"));
+        executor.hint(format!("left to do: {statement}"));
     }
-    let (mut ending, stopped_at) = drive::drive(&mut crew, &mut machine, signals).await;
-    crew.seconds.total = crew.reporter.elapsed();
+    let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
+    executor.seconds.total = executor.reporter.elapsed();
     let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
-    let Errand { takes_errors, is_half_way, .. } = crew.errand;
+    let Errand { takes_errors, is_half_way, .. } = executor.errand;
     if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
@@ -148,11 +148,11 @@ pub(super) async fn go(
         "text": ending.text,
         "node": stopped_at,
         "left": ending.left,
-        "seconds": crew.seconds,
-        "measured": crew.reporter.measured,
+        "seconds": executor.seconds,
+        "measured": executor.reporter.measured,
     });
-    let body = drive::body(machine.state(), &crew.roll.rotation);
-    if let Some(mut writer) = crew.writer.take() {
+    let body = drive::body(machine.state(), &executor.roll.rotation);
+    if let Some(mut writer) = executor.writer.take() {
         let written = match writer.write("end", &body).await {
             Ok(()) => writer.finish(state, &summary).await,
             Err(error) => Err(error),
@@ -167,9 +167,9 @@ pub(super) async fn go(
         exit_code: ending.outcome.code().number(),
         text: ending.text.clone(),
         left: ending.left.clone(),
-        seconds: crew.seconds.clone(),
+        seconds: executor.seconds.clone(),
     };
-    crew.tell(finished);
-    crew.go_home().await;
+    executor.tell(finished);
+    executor.close_sessions().await;
     ending
 }

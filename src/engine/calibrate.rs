@@ -46,15 +46,15 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
     let run = NewRun { kind: "calibrate", title: "calibration".to_owned(), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, run).await?;
     let database = quote_name(&settings.journal.database);
-    let mut crew: Vec<Session> = Vec::new();
+    let mut executor: Vec<Session> = Vec::new();
     let measured = tokio::select! {
-        measured = measure(connector, &database, &mut crew) => measured.map_err(Failure::from),
+        measured = measure(connector, &database, &mut executor) => measured.map_err(Failure::from),
         () = signals.next() => {
             Err(Failure::unobservable("The calibration was interrupted. Nothing but its scratch tables was touched."))
         }
     };
     let interrupted = measured.is_err();
-    let dropped = drop_tables(connector, &database, crew, interrupted).await;
+    let dropped = drop_tables(connector, &database, executor, interrupted).await;
     let (state, summary) = match &measured {
         Ok(timings) => ("done", json!({ "costs": timings.costs(), "timings": timings })),
         Err(failure) => ("failed", json!({ "error": failure.to_string() })),
@@ -78,16 +78,16 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
 async fn drop_tables(
     connector: &Connector,
     database: &str,
-    crew: Vec<Session>,
+    executor: Vec<Session>,
     interrupted: bool,
 ) -> Result<(), ClusterError> {
-    let crew = if interrupted {
-        drop(crew);
+    let executor = if interrupted {
+        drop(executor);
         sessions(connector).await?
     } else {
-        crew
+        executor
     };
-    on_all(&mut { crew }, &remove(database)).await.map(|_| ())
+    on_all(&mut { executor }, &remove(database)).await.map(|_| ())
 }
 
 fn remove(database: &str) -> String {
@@ -110,8 +110,8 @@ async fn sessions(connector: &Connector) -> Result<Vec<Session>, ClusterError> {
 }
 
 /// Runs a statement on all nodes at once. The seconds that the slowest one took.
-async fn on_all(crew: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
-    let each = crew.iter_mut().map(async |session| {
+async fn on_all(executor: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
+    let each = executor.iter_mut().map(async |session| {
         let began = Instant::now();
         session.execute(sql, Some(LIMIT)).await?;
         Ok(began.elapsed().as_secs_f64())
@@ -119,9 +119,9 @@ async fn on_all(crew: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
     join_all(each).await.into_iter().try_fold(0.0, |slowest: f64, one| Ok(slowest.max(one?)))
 }
 
-async fn measure(connector: &Connector, database: &str, crew: &mut Vec<Session>) -> Result<Timings, ClusterError> {
-    *crew = sessions(connector).await?;
-    on_all(crew, &remove(database)).await?;
+async fn measure(connector: &Connector, database: &str, executor: &mut Vec<Session>) -> Result<Timings, ClusterError> {
+    *executor = sessions(connector).await?;
+    on_all(executor, &remove(database)).await?;
     let [short, long, empty] = TABLES.map(|table| format!("{database}.{table}"));
     let text = Timings::TEXT;
     // Eight words, from as many as a language has.
@@ -133,39 +133,42 @@ async fn measure(connector: &Connector, database: &str, crew: &mut Vec<Session>)
              REPEAT('x', {filler}) AS c FROM {database}.seq_1_to_{rows}",
             words.join(", ")
         );
-        on_all(crew, &create).await?;
+        on_all(executor, &create).await?;
     }
-    on_all(crew, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
-    let tables = [(&short, SHORT, data_bytes(crew, &short).await?), (&long, LONG, data_bytes(crew, &long).await?)];
+    on_all(executor, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
+    let tables =
+        [(&short, SHORT, data_bytes(executor, &short).await?), (&long, LONG, data_bytes(executor, &long).await?)];
     // The first statement flushes the writes still pending from filling the tables.
     for (table, ..) in tables {
-        on_all(crew, &format!("ALTER TABLE {table} FORCE")).await?;
+        on_all(executor, &format!("ALTER TABLE {table} FORCE")).await?;
     }
     let began = Instant::now();
     let mut rounds = Vec::new();
     while rounds.len() < ROUNDS && (rounds.is_empty() || began.elapsed() < ENOUGH) {
         let mut timings = Timings::default();
-        on_all(crew, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.empty.seconds = on_all(crew, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.brief.seconds = on_all(crew, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
-        on_all(crew, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
+        on_all(executor, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.empty.seconds = on_all(executor, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.brief.seconds = on_all(executor, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
+        on_all(executor, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
         for (at, (table, rows, bytes)) in tables.into_iter().enumerate() {
             let timing = |seconds| Timing { rows: rows.into(), bytes, seconds };
             let copy = format!("ALTER TABLE {table} FORCE, ALGORITHM=COPY");
             let add_a = format!("ALTER TABLE {table} ADD KEY a (a)");
-            timings.rebuild[at] = timing(on_all(crew, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
-            timings.copy[at] = timing(on_all(crew, &copy).await?);
-            timings.key[at] = timing(on_all(crew, &add_a).await?);
+            timings.rebuild[at] =
+                timing(on_all(executor, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
+            timings.copy[at] = timing(on_all(executor, &copy).await?);
+            timings.key[at] = timing(on_all(executor, &add_a).await?);
             if at == 0 {
-                timings.text_key = timing(on_all(crew, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
-                timings.keyed_copy = timing(on_all(crew, &copy).await?);
-                on_all(crew, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
+                timings.text_key = timing(on_all(executor, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
+                timings.keyed_copy = timing(on_all(executor, &copy).await?);
+                on_all(executor, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
             } else {
-                on_all(crew, &format!("ALTER TABLE {table} DROP KEY a")).await?;
-                timings.fulltext = timing(on_all(crew, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
-                on_all(crew, &format!("ALTER TABLE {table} DROP KEY f")).await?;
+                on_all(executor, &format!("ALTER TABLE {table} DROP KEY a")).await?;
+                timings.fulltext =
+                    timing(on_all(executor, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
+                on_all(executor, &format!("ALTER TABLE {table} DROP KEY f")).await?;
                 // With the key its hidden column goes.
-                on_all(crew, &format!("ALTER TABLE {table} FORCE")).await?;
+                on_all(executor, &format!("ALTER TABLE {table} FORCE")).await?;
             }
         }
         rounds.push(timings);
@@ -174,8 +177,8 @@ async fn measure(connector: &Connector, database: &str, crew: &mut Vec<Session>)
 }
 
 /// Bytes of the rows of `database`.`table`, from statistics that were just taken on the first node; all have the same.
-async fn data_bytes(crew: &mut [Session], table: &str) -> Result<u64, ClusterError> {
-    let Some(session) = crew.first_mut() else { return Ok(0) };
+async fn data_bytes(executor: &mut [Session], table: &str) -> Result<u64, ClusterError> {
+    let Some(session) = executor.first_mut() else { return Ok(0) };
     session.query(&format!("ANALYZE LOCAL TABLE {table}")).await?;
     let name = table.rsplit('.').next().unwrap_or(table);
     let sql = format!(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::crew::Crew;
+use super::executor::Executor;
 use super::journal_writer::JournalError;
 use super::signals::{Signals, Stop};
 use crate::balancer::FleetSaved;
@@ -17,7 +17,7 @@ use crate::run::{
 
 /// Runs a machine to its end. Also says at which node the first thing went wrong.
 pub(super) async fn drive(
-    crew: &mut Crew<'_>,
+    executor: &mut Executor<'_>,
     machine: &mut Machine,
     signals: &mut Signals,
 ) -> (Ending, Option<String>) {
@@ -34,36 +34,41 @@ pub(super) async fn drive(
             }
         };
         let (well, node) = (machine.state().fault.is_none(), at(machine.state(), &command.action));
-        effects = carry_out(crew, machine, signals, command).await;
+        effects = carry_out(executor, machine, signals, command).await;
         if well && machine.state().fault.is_some() {
-            stopped_at = node.map(|node| crew.name(node));
+            stopped_at = node.map(|node| executor.name(node));
         }
     }
 }
 
 /// The node that an action is about, or else the one that is out of rotation meanwhile.
 fn at(state: &State, action: &Action) -> Option<usize> {
-    action.node().or_else(|| state.nodes.iter().position(|node| !node.at_home()))
+    action.node().or_else(|| state.nodes.iter().position(|node| !node.in_service()))
 }
 
 /// Journals, acts, and listens meanwhile for signals and for the loss of the lease.
-async fn carry_out(crew: &mut Crew<'_>, machine: &mut Machine, signals: &mut Signals, command: Command) -> Vec<Effect> {
+async fn carry_out(
+    executor: &mut Executor<'_>,
+    machine: &mut Machine,
+    signals: &mut Signals,
+    command: Command,
+) -> Vec<Effect> {
     let Command { id, action } = command;
     if action.changes() {
-        match journal(crew, machine.state(), &action).await {
+        match journal(executor, machine.state(), &action).await {
             Ok(()) => {}
             Err(Input::Answer(_, answer)) => return machine.step(Input::Answer(id, answer)),
             Err(other) => return machine.step(other),
         }
     }
     let state = machine.state().clone();
-    let loss = crew.writer.as_ref().map(super::journal_writer::JournalWriter::loss);
-    let connector = crew.nodes.connector.clone();
-    let killer = crew.roll.flight.as_ref().map(|flight| (flight.node.clone(), flight.thread));
+    let loss = executor.writer.as_ref().map(super::journal_writer::JournalWriter::loss);
+    let connector = executor.nodes.connector.clone();
+    let killer = executor.roll.flight.as_ref().map(|flight| (flight.node.clone(), flight.thread));
     let stop = Stop::default();
     let mut abandoned = false;
     let answer = {
-        let work = act(crew, &state, &action, &stop);
+        let work = act(executor, &state, &action, &stop);
         tokio::pin!(work);
         loop {
             tokio::select! {
@@ -103,18 +108,18 @@ async fn carry_out(crew: &mut Crew<'_>, machine: &mut Machine, signals: &mut Sig
         }
     };
     if abandoned {
-        crew.hint("Stopping. The current step is brought to a safe state first.");
+        executor.hint("Stopping. The current step is brought to a safe state first.");
     }
     let pass = machine.state().pass;
     let effects = machine.step(Input::Answer(id, answer));
-    verified(crew, machine.state(), &action, pass);
+    verified(executor, machine.state(), &action, pass);
     if let Action::Toi { .. } = action {
         // What the server said of a statement that no schema shows is known from here only.
-        let body = body(machine.state(), &crew.roll.rotation);
-        if let Some(writer) = &mut crew.writer {
+        let body = body(machine.state(), &executor.roll.rotation);
+        if let Some(writer) = &mut executor.writer {
             match writer.write("toi_answered", &body).await {
                 Err(JournalError::Lost(text)) => return machine.step(Input::LeaseLost(text)),
-                Err(error @ JournalError::Unwritable(_)) => crew.hint(error.to_string()),
+                Err(error @ JournalError::Unwritable(_)) => executor.hint(error.to_string()),
                 Ok(()) => {}
             }
         }
@@ -123,32 +128,32 @@ async fn carry_out(crew: &mut Crew<'_>, machine: &mut Machine, signals: &mut Sig
 }
 
 /// Reports that schemas were compared and found to be as planned. `before` is the pass of before the last answer.
-fn verified(crew: &mut Crew<'_>, state: &State, action: &Action, before: usize) {
+fn verified(executor: &mut Executor<'_>, state: &State, action: &Action, before: usize) {
     if state.pass > before {
         // The survey after a pass saw every node hold every statement of it.
-        let nodes = crew.plan.nodes.clone();
-        let Some(pass) = crew.plan.passes.get(before).filter(|pass| pass.method != Method::Rows) else { return };
+        let nodes = executor.plan.nodes.clone();
+        let Some(pass) = executor.plan.passes.get(before).filter(|pass| pass.method != Method::Rows) else { return };
         let statements = pass.statements.len();
-        crew.tell(Event::Verified { nodes, statements });
+        executor.tell(Event::Verified { nodes, statements });
     } else if let Action::Compare { node } = action
         && state.nodes[*node].compared
     {
-        crew.tell(Event::Verified { nodes: vec![crew.name(*node)], statements: state.nodes[*node].done });
+        executor.tell(Event::Verified { nodes: vec![executor.name(*node)], statements: state.nodes[*node].done });
     }
 }
 
 /// Writes the intent. The input that is to be given instead of an answer when that fails.
-async fn journal(crew: &mut Crew<'_>, state: &State, action: &Action) -> Result<(), Input> {
+async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
     if let Action::Drain { node } = action
-        && let Err(fault) = crew.remember(*node).await
+        && let Err(fault) = executor.remember(*node).await
     {
         return Err(Input::Answer(0, Answer::Failed(fault)));
     }
     let started = Instant::now();
-    let body = body(state, &crew.roll.rotation);
-    let Some(writer) = &mut crew.writer else { return Ok(()) };
+    let body = body(state, &executor.roll.rotation);
+    let Some(writer) = &mut executor.writer else { return Ok(()) };
     let written = writer.write(action.name(), &body).await;
-    crew.seconds.journal += started.elapsed().as_secs_f64();
+    executor.seconds.journal += started.elapsed().as_secs_f64();
     match written {
         Ok(()) => Ok(()),
         Err(JournalError::Lost(text)) => Err(Input::LeaseLost(text)),
@@ -161,7 +166,7 @@ async fn journal(crew: &mut Crew<'_>, state: &State, action: &Action) -> Result<
             | Action::CatchUp { .. }
             | Action::Admit { .. }
             | Action::Tidy => {
-                crew.hint(error.to_string());
+                executor.hint(error.to_string());
                 Ok(())
             }
             _ => Err(Input::Answer(0, Answer::Failed(Fault::new(FaultKind::Failed, error.to_string())))),
@@ -186,60 +191,60 @@ async fn lost(loss: Option<tokio::sync::watch::Receiver<Option<String>>>) -> Str
     }
 }
 
-async fn act(crew: &mut Crew<'_>, state: &State, action: &Action, stop: &Stop) -> Answer {
+async fn act(executor: &mut Executor<'_>, state: &State, action: &Action, stop: &Stop) -> Answer {
     match action {
-        Action::Survey => crew.survey(state).await,
+        Action::Survey => executor.survey(state).await,
         Action::Pause { millis, why } => {
-            crew.reporter.tell_waiting(why);
+            executor.reporter.tell_waiting(why);
             sleep(Duration::from_millis(*millis)).await;
             Answer::Done
         }
-        Action::OpenWindow => crew.open_window(state).await,
-        Action::CloseWindow => crew.close_window(state).await,
-        Action::Guard => crew.guard(state.pass).await,
-        Action::Unguard => crew.unguard(state.pass).await,
-        Action::Shield { node } => crew.shield(*node, state).await,
-        Action::Vet { node } => match rows_in_the_way(crew, state).await {
+        Action::OpenWindow => executor.open_window(state).await,
+        Action::CloseWindow => executor.close_window(state).await,
+        Action::Guard => executor.guard(state.pass).await,
+        Action::Unguard => executor.unguard(state.pass).await,
+        Action::Shield { node } => executor.shield(*node, state).await,
+        Action::Vet { node } => match rows_in_the_way(executor, state).await {
             Some(found) => found,
-            None => crew.vet(*node).await,
+            None => executor.vet(*node).await,
         },
-        Action::Drain { node } => crew.drain(*node, stop).await,
-        Action::Desync { node } => crew.desync(*node).await,
+        Action::Drain { node } => executor.drain(*node, stop).await,
+        Action::Desync { node } => executor.desync(*node).await,
         Action::Begin { node, statement, direction } => {
-            crew.begin(*node, state.pass, *statement, *direction, stop).await
+            executor.begin(*node, state.pass, *statement, *direction, stop).await
         }
         Action::Release { node, statement, .. } => {
-            crew.ask_before_the_last(state, *node, *statement);
-            crew.release(*node, &stop.is_asked).await
+            executor.ask_before_the_last(state, *node, *statement);
+            executor.release(*node, &stop.is_asked).await
         }
-        Action::Kill { node } => crew.kill(*node, state.pass).await,
-        Action::Compare { node } => crew.compare(*node, state.pass).await,
-        Action::CatchUp { node } => crew.catch_up(*node).await,
-        Action::Admit { node } => crew.admit(*node).await,
-        Action::Settle { node } => crew.settle(*node, state).await,
-        Action::Clear => match rows_in_the_way(crew, state).await {
+        Action::Kill { node } => executor.kill(*node, state.pass).await,
+        Action::Compare { node } => executor.compare(*node, state.pass).await,
+        Action::CatchUp { node } => executor.catch_up(*node).await,
+        Action::Admit { node } => executor.admit(*node).await,
+        Action::Settle { node } => executor.settle(*node, state).await,
+        Action::Clear => match rows_in_the_way(executor, state).await {
             Some(found) => found,
-            None => crew.clear(state.pass).await,
+            None => executor.clear(state.pass).await,
         },
-        Action::Toi { direction } => crew.toi(state.pass, *direction).await,
-        Action::Copy => crew.copy(state.pass).await,
-        Action::Swap => crew.swap(state.pass).await,
-        Action::Tidy => crew.tidy(state.pass).await,
-        Action::ChangeRows => crew.change_rows(state.pass).await,
+        Action::Toi { direction } => executor.toi(state.pass, *direction).await,
+        Action::Copy => executor.copy(state.pass).await,
+        Action::Swap => executor.swap(state.pass).await,
+        Action::Tidy => executor.tidy(state.pass).await,
+        Action::ChangeRows => executor.change_rows(state.pass).await,
     }
 }
 
 /// Before the first node gets a statement, what clients have written since the changes of rows before it is brought up to date, and
 /// what its plan could not ask the rows is asked: of a roll once its triggers are there.
-async fn rows_in_the_way(crew: &mut Crew<'_>, state: &State) -> Option<Answer> {
+async fn rows_in_the_way(executor: &mut Executor<'_>, state: &State) -> Option<Answer> {
     let begins = state.goal == Goal::Forward && state.all_hold(0);
-    let waits =
-        state.method.guards() != Extent::Whole && crew.statements(state.pass).iter().any(|one| one.guards.is_some());
+    let waits = state.method.guards() != Extent::Whole
+        && executor.statements(state.pass).iter().any(|one| one.guards.is_some());
     if !begins || waits {
         return None;
     }
-    match crew.change_again(state.pass).await {
-        None => crew.late_checks(state.pass).await,
+    match executor.change_again(state.pass).await {
+        None => executor.late_checks(state.pass).await,
         failed => failed,
     }
 }

@@ -46,7 +46,7 @@ pub(super) async fn follow(
             if let Some(database) = &statement.database {
                 current = Some(database.to_string());
             }
-            statements.push(Found {
+            statements.push(SourceStatement {
                 text: number,
                 offset: statement.offset,
                 kind: crate::ddl::parse(statement.text, statement.dialect).kind,
@@ -57,7 +57,7 @@ pub(super) async fn follow(
             Ok(())
         });
     }
-    if !statements.iter().any(Found::hides) {
+    if !statements.iter().any(SourceStatement::hides) {
         return Ok(());
     }
     let mut session = on_trial(connector, node).await?;
@@ -103,7 +103,7 @@ pub(super) async fn follow(
 }
 
 /// A statement of the migration.
-struct Found {
+struct SourceStatement {
     text: usize,
     offset: usize,
     kind: Kind,
@@ -112,7 +112,7 @@ struct Found {
     dialect: Dialect,
 }
 
-impl Found {
+impl SourceStatement {
     /// Whether others run by it.
     fn hides(&self) -> bool {
         matches!(self.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare)

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::crew::Crew;
+use super::executor::Executor;
 use super::look::{Look, one_of_each};
 use super::play::is_played;
 use super::trial::on_trial;
@@ -38,7 +38,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     known
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Says in the survey before a pass which of its tables is not defined as the plan has it.
     pub(super) async fn hear_definitions(&mut self, pass: usize, looks: &mut [Result<Look, ClusterError>]) {
         let foreseen = foreseen(&self.plan, pass);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, failed};
+use super::executor::{Executor, failed};
 use super::triggers::{Log, NOT_ALLOWED};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
@@ -38,7 +38,7 @@ pub(super) fn answer(error: ClusterError) -> Answer {
     }
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// The guards of a pass, each with the place of its statement.
     fn guards_of(&self, pass: usize) -> Vec<(usize, TableGuards)> {
         let statements = self.statements(pass);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::Crew;
+use super::executor::Executor;
 use super::look::{changes_or, provider};
 use crate::balancer::{Error, Fleet, FleetSaved, Trouble};
 use crate::cluster::{ClusterError, Connector, Session, quote_text};
@@ -75,7 +75,7 @@ pub(super) async fn give_back(connector: &Connector, fleet: &Fleet, saved: &Flee
     fleet.wait_until_served(saved).await
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Waits until the node may have clients again, as long as the policy lets a drain take.
     ///
     /// # Errors

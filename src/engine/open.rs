@@ -206,7 +206,7 @@ fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
             let state: Option<Record> = serde_json::from_value(body["state"].take()).ok();
             let names = run.plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let nodes = names.zip(state.into_iter().flat_map(|state| state.nodes));
-            nodes.filter(|(_, node)| !node.at_home()).map(|(name, _)| name.to_owned()).collect()
+            nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name.to_owned()).collect()
         }
         "upgrade" => left_out(run, body),
         "balancer-check" => body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),

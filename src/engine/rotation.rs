@@ -4,10 +4,10 @@ use crate::balancer::{Error, FleetSaved, Progress, Rules, Trouble};
 use crate::run::{Answer, Event, Fault, FaultKind};
 
 use super::clients::ProcessList;
-use super::crew::{Crew, failed};
+use super::executor::{Executor, failed};
 use super::signals::Stop;
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Remembers what is in the balancers for a node, so that it is in the journal before it is changed.
     pub(super) async fn remember(&mut self, node: usize) -> Result<(), Fault> {
         let name = self.name(node);

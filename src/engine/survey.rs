@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, POLL};
+use super::executor::{Executor, POLL};
 use super::fingerprint::{Objects, fingerprint, objects};
 use super::look::{Look, look};
 use super::window::same_conversions;
@@ -16,7 +16,7 @@ use crate::run::{Answer, Goal, Place, Seen, State};
 /// How long a survey waits for a node that applies more slowly than the others.
 const LEVEL_WITHIN: Duration = Duration::from_secs(1);
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Looks at every node and, where the pass rolls, at every balancer.
     pub(super) async fn survey(&mut self, state: &State) -> Answer {
         let started = Instant::now();
@@ -27,7 +27,7 @@ impl Crew<'_> {
         let statements = self.statements(state.pass);
         let objects = objects(&statements);
         let mut looks = self.looks(&objects).await;
-        if let Some(away) = state.nodes.iter().position(|node| !node.at_home()) {
+        if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
             match &looks[away] {
                 Err(_) => self.rejoin(away).await,
                 Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
@@ -93,7 +93,7 @@ impl Crew<'_> {
         }
         let rolls = self.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rsu);
         let differ = seen.windows(2).any(|pair| pair[0].schema != pair[1].schema);
-        if rolls || differ || state.nodes.iter().any(|node| !node.at_home()) {
+        if rolls || differ || state.nodes.iter().any(|node| !node.in_service()) {
             self.look_at_balancers(&mut seen).await;
         }
         let took = started.elapsed();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::apply::{go, usable};
-use super::crew::Crew;
 use super::events::Nobody;
+use super::executor::Executor;
 use super::gone::{Gone, are_away};
 use super::journal_writer::{FoundRun, JournalWriter};
 use super::left::Left;
@@ -61,7 +61,7 @@ pub async fn take_over(
         let whole = plan.passes.get(state.pass).map_or(0, |pass| pass.statements.len());
         let done = |node: &String| {
             let node = plan.nodes.iter().position(|known| known == node).and_then(|place| state.nodes.get(place));
-            node.is_some_and(|node| node.done >= whole && node.at_home())
+            node.is_some_and(|node| node.done >= whole && node.in_service())
         };
         let open = |leg: &Leg| leg.pass > state.pass || leg.pass == state.pass && !leg.node.as_ref().is_some_and(done);
         // The time that earlier nodes took predicts the time for the others.
@@ -75,26 +75,26 @@ pub async fn take_over(
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let mut crew = Crew::new(connector.clone(), fleet, plan, &mut sink)?;
+    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
     for name in &gone.nodes {
-        crew.hint(format!(
+        executor.hint(format!(
             "{name} has no part in this run any more. Before it starts again, delete grastate.dat in its data folder: it \
              then gets all data from another node. `schema verify` compares it afterwards."
         ));
     }
-    crew.roll.rotation = rotation;
-    crew.reporter.measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
-    crew.adopt(writer);
-    crew.watch(tape).await;
+    executor.roll.rotation = rotation;
+    executor.reporter.measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
+    executor.adopt(writer);
+    executor.watch(tape).await;
     let goal = match way {
         Way::Forward => Goal::Forward,
         Way::Back => Goal::Back,
     };
     let state = state.unwrap_or_else(|| State::without_record(&run_plan));
-    let left = remaining::of(way, &crew.plan, &state).statements;
+    let left = remaining::of(way, &executor.plan, &state).statements;
     let state = state.taken_over(goal);
     let command = if way == Way::Forward { "resume" } else { "abort" };
-    Ok(Some(go(crew, Machine::new(run_plan, state), command, title, left, signals).await))
+    Ok(Some(go(executor, Machine::new(run_plan, state), command, title, left, signals).await))
 }
 
 /// How the run stood when it was last heard of.
@@ -185,19 +185,19 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let names = plan.nodes.clone();
     let mut nobody = Nobody;
-    let mut crew = Crew::new(connector.clone(), fleet, plan, &mut nobody)?;
-    found.run.id.clone_into(&mut crew.reporter.run);
+    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut nobody)?;
+    found.run.id.clone_into(&mut executor.reporter.run);
     let copy = if state.method.copy().is_there() {
-        crew.copy_left(state.pass).await.unwrap_or_else(|error| Some(error.to_string()))
+        executor.copy_left(state.pass).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
         None
     };
-    let guards = crew.guards_left(state.pass).await;
-    let seen = match crew.survey(&State { method: state.method.unguarded(), ..state }).await {
+    let guards = executor.guards_left(state.pass).await;
+    let seen = match executor.survey(&State { method: state.method.unguarded(), ..state }).await {
         Answer::Survey { seen, .. } => seen,
         _ => Vec::new(),
     };
-    crew.go_home().await;
+    executor.close_sessions().await;
     let wrong = names.iter().zip(&seen).find_map(|(name, it)| match it {
         Seen { unreachable: Some(why), .. } => Some(why.clone()),
         Seen { busy: Some(what), .. } => Some(format!("on node {name}, {what}")),

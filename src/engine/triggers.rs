@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, failed_by};
+use super::executor::{Executor, failed_by};
 use super::trial::unreplicated;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::{Kind, ObjectName};
@@ -44,7 +44,7 @@ struct Owner {
     before: String,
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
     /// was done: the account may not switch replication off, or the client's text is in another character set.
     pub(super) async fn trigger(

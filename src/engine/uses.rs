@@ -12,7 +12,7 @@ use crate::ddl::model::{Catalog, ColumnId, Table};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::queries::{
-    Answer, Blind, Counter, Finder, Holder, Known, Log, Place, Program, Seen, Thing, Use, Wanted, lower,
+    Blind, Counter, Finder, Holder, Known, Log, Place, Program, Seen, Thing, Usage, Use, Wanted, lower,
 };
 use crate::sql::Dialect;
 use crate::verify::{Definition, ObjectKind, Scope};
@@ -45,7 +45,7 @@ pub async fn uses(
     asked: &Asked,
     files: &[PathBuf],
     read: &mut dyn FnMut(&str, u64),
-) -> Result<Answer, Failure> {
+) -> Result<Usage, Failure> {
     let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
     let mut session = first(connector).await.map_err(unseen)?;
     let profile = ServerProfile::of(session.version().map_err(unseen)?);
@@ -55,7 +55,7 @@ pub async fn uses(
     session.close().await;
     let (kind, thing) = meant(asked, &catalog, &seen.all)?;
     let known: Known = known(&catalog);
-    let mut answer = Answer { kind, name: asked.table.to_string(), ..Answer::default() };
+    let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
     if let Some(member) = &asked.member {
         answer.name = format!("{}.{member}", asked.table);
     }
@@ -359,7 +359,7 @@ pub fn read_queries(
 }
 
 /// What `userstat` counts of a table or an index.
-async fn counters(connector: &Connector, thing: &Thing, answer: &mut Answer) {
+async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
     let (table, key) = match thing {
         Thing::Table(table) => (table, None),
         Thing::Key(table, key) => (table, Some(key)),

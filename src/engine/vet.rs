@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, failed, failed_by};
+use super::executor::{Executor, failed, failed_by};
 use super::in_use::{DOUBT, InUse, is};
 use super::planner::{CHECK_TIMEOUT, observe};
 use crate::cluster::ClusterError;
@@ -18,7 +18,7 @@ use crate::run::{Answer, Direction, Event, Fault, FaultKind};
 /// How long is waited before the nodes are looked at again.
 const AGAIN: Duration = Duration::from_millis(500);
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Asks the rows what the plan could not ask them, because its own statements have changed them since.
     pub(super) async fn late_checks(&mut self, pass: usize) -> Option<Answer> {
         let statements: Vec<PlannedStatement> = self.statements(pass).into_iter().cloned().collect();

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use super::crew::{Crew, failed};
+use super::executor::{Executor, failed};
 use super::nodes::Nodes;
 use crate::cluster::{ClusterError, quote_text};
 use crate::run::{Answer, Event, Goal, State};
@@ -44,7 +44,7 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
     Ok(left_out)
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// The value of the pass's window.
     pub(super) fn window_setting(&self, pass: usize) -> Option<String> {
         let statements = self.statements(pass);

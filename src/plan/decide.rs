@@ -105,7 +105,7 @@ pub fn decide(question: &Question) -> Decision {
 }
 
 /// Whether one method is acceptable, and what is to be said about it either way.
-struct Answer {
+struct Suitability {
     acceptable: bool,
     reason: Reason,
     conditions: Vec<Condition>,
@@ -113,20 +113,20 @@ struct Answer {
     guarded: bool,
 }
 
-impl Answer {
+impl Suitability {
     fn new(acceptable: bool, reason: Reason, conditions: Vec<Condition>) -> Self {
         Self { acceptable, reason, conditions, guarded: false }
     }
 }
 
-fn toi_verdict(question: &Question) -> Answer {
+fn toi_verdict(question: &Question) -> Suitability {
     if let Some(reason) = question.stays_here {
         // No code accepts this away: nodes that differ are what all of this is to prevent.
-        return Answer::new(false, reason.clone(), Vec::new());
+        return Suitability::new(false, reason.clone(), Vec::new());
     }
     let limit = question.policy.max_stall.as_secs_f64();
     let Some(stall) = question.toi.stall_seconds else {
-        return Answer {
+        return Suitability {
             acceptable: false,
             reason: reason(
                 "stall-unknown",
@@ -141,7 +141,7 @@ fn toi_verdict(question: &Question) -> Answer {
     // Many partitions, and files that are removed, make long what changes definitions only. What is as short as a TOI
     // statement gets is none of that, whatever the policy.
     if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
-        return Answer {
+        return Suitability {
             acceptable: true,
             reason: reason(
                 "toi-brief",
@@ -154,7 +154,7 @@ fn toi_verdict(question: &Question) -> Answer {
         };
     }
     if worst <= limit {
-        return Answer {
+        return Suitability {
             acceptable: true,
             reason: reason(
                 "stall-within-policy",
@@ -169,7 +169,7 @@ fn toi_verdict(question: &Question) -> Answer {
             guarded: false,
         };
     }
-    Answer {
+    Suitability {
         acceptable: false,
         reason: reason(
             "stall-over-policy",
@@ -192,11 +192,11 @@ fn write_stall(how_long: &str) -> Condition {
     }
 }
 
-fn rsu_verdict(question: &Question) -> Answer {
+fn rsu_verdict(question: &Question) -> Suitability {
     if let Rolling::Nodes(nodes) = question.rolling
         && nodes <= question.policy.min_serving
     {
-        return Answer {
+        return Suitability {
             acceptable: false,
             reason: reason(
                 "too-few-nodes",
@@ -212,10 +212,10 @@ fn rsu_verdict(question: &Question) -> Answer {
     }
     if let Some(misfits) = question.misfits {
         // Nor this: the roll would stop after its first node.
-        return Answer::new(false, misfits.clone(), Vec::new());
+        return Suitability::new(false, misfits.clone(), Vec::new());
     }
     match question.rsu.verdict {
-        Verdict::Safe => Answer {
+        Verdict::Safe => Suitability {
             acceptable: true,
             reason: reason(
                 "roll-safe",
@@ -235,13 +235,13 @@ fn rsu_verdict(question: &Question) -> Answer {
                     .to_owned(),
             });
             let text = "RSU is not safe: replication breaks while nodes have different schemas.";
-            Answer::new(false, reason("roll-unsafe", text), all)
+            Suitability::new(false, reason("roll-unsafe", text), all)
         }
     }
 }
 
 /// Conditions are kept by triggers where that can be, and else by whoever has accepted them.
-fn conditional(question: &Question) -> Answer {
+fn conditional(question: &Question) -> Suitability {
     let guards = question.unguardable.is_none() && question.policy.allows(Way::Guards);
     let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
     let conditions: Vec<Condition> =
@@ -250,19 +250,19 @@ fn conditional(question: &Question) -> Answer {
     if !open.is_empty() {
         let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
-        return Answer::new(false, reason("roll-conditions-open", text), conditions);
+        return Suitability::new(false, reason("roll-conditions-open", text), conditions);
     }
     if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
-        return Answer::new(true, reason("roll-conditions-accepted", text), conditions);
+        return Suitability::new(true, reason("roll-conditions-accepted", text), conditions);
     }
     let text = "The old and the new schema are compatible while triggers refuse values that fit only one of them. So \
                 RSU changes one node after the other, out of rotation, while the others serve.";
-    Answer { guarded: true, ..Answer::new(true, reason("roll-guarded", text), conditions) }
+    Suitability { guarded: true, ..Suitability::new(true, reason("roll-guarded", text), conditions) }
 }
 
-fn copy_verdict(copy: &TableCopy) -> Answer {
-    Answer {
+fn copy_verdict(copy: &TableCopy) -> Suitability {
+    Suitability {
         acceptable: true,
         reason: reason(
             "copied-online",
@@ -303,15 +303,15 @@ fn accepting(codes: &[String]) -> String {
 }
 
 /// The answer, unless the policy forbids the way.
-fn permitted(question: &Question, way: Way, answer: Answer) -> Answer {
+fn permitted(question: &Question, way: Way, answer: Suitability) -> Suitability {
     if !answer.acceptable || question.policy.allows(way) {
         return answer;
     }
     let text = format!("The policy forbids the method `{}` (forbid).", way.name());
-    Answer::new(false, reason("way-forbidden", text), Vec::new())
+    Suitability::new(false, reason("way-forbidden", text), Vec::new())
 }
 
-fn automatic(question: &Question, toi: Answer, rsu: Answer) -> Decision {
+fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
     let (toi, rsu) = (permitted(question, Way::Toi, toi), permitted(question, Way::Rsu, rsu));
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
@@ -359,7 +359,7 @@ fn automatic(question: &Question, toi: Answer, rsu: Answer) -> Decision {
     Decision { alternatives, open, ..Decision::new(Method::Refuse, vec![toi.reason, rsu.reason]) }
 }
 
-fn overridden(question: &Question, method: Method, answer: Answer) -> Decision {
+fn overridden(question: &Question, method: Method, answer: Suitability) -> Decision {
     let open: Vec<String> = open_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
     let wanted = match method {
         Method::Rsu => "rsu",
@@ -380,7 +380,7 @@ fn overridden(question: &Question, method: Method, answer: Answer) -> Decision {
         let refused = Decision::new(Method::Refuse, vec![answer.reason, asked]);
         return Decision { conditions: answer.conditions, alternatives, open, ..refused };
     }
-    let Answer { conditions, guarded, .. } = answer;
+    let Suitability { conditions, guarded, .. } = answer;
     Decision { conditions, guarded, ..Decision::new(method, vec![asked, answer.reason]) }
 }
 

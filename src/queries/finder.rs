@@ -21,7 +21,7 @@ pub struct Wanted {
 
 /// A query that uses what is looked for. Queries that differ in their values only are one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Found {
+pub struct MatchingQuery {
     /// How sure it is.
     #[serde(rename = "use")]
     pub how: Use,
@@ -51,7 +51,7 @@ pub struct Finder<'a> {
     home: String,
     /// What each form of a query came to.
     read: HashMap<String, Option<(Use, Option<String>)>>,
-    found: BTreeMap<(String, Option<String>), Found>,
+    found: BTreeMap<(String, Option<String>), MatchingQuery>,
 }
 
 /// So many forms of queries are remembered.
@@ -87,7 +87,7 @@ impl<'a> Finder<'a> {
         };
         let Some((how, through)) = how else { return };
         let text = shown(&seen.text, self.dialect);
-        let found = self.found.entry((text.clone(), seen.database.clone())).or_insert_with(|| Found {
+        let found = self.found.entry((text.clone(), seen.database.clone())).or_insert_with(|| MatchingQuery {
             how,
             text,
             database: seen.database.clone(),
@@ -103,8 +103,8 @@ impl<'a> Finder<'a> {
     }
 
     /// What was found: the surest first, then the latest.
-    pub fn end(self) -> Vec<Found> {
-        let mut all: Vec<Found> = self.found.into_values().collect();
+    pub fn end(self) -> Vec<MatchingQuery> {
+        let mut all: Vec<MatchingQuery> = self.found.into_values().collect();
         all.sort_by_key(|one| std::cmp::Reverse((one.how, one.last, one.count)));
         all
     }

@@ -5,7 +5,6 @@
 //! is sent is the text that the user wrote, with a range of keys added at a known place.
 
 mod again;
-mod answer;
 mod change;
 mod divide;
 mod finder;
@@ -16,16 +15,17 @@ mod parts;
 mod plain;
 mod program;
 mod routine;
+mod usage;
 mod uses;
 
 pub use again::{Kind, Step, Target, Targets, again};
-pub use answer::{Answer, Blind, Counter, Holder, Place};
 pub use change::{Change, Verb, change, sets_sequence, written_rows};
-pub use finder::{Finder, Found, Wanted};
+pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
 pub use log::{Log, Seen};
 pub use name::Name;
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
 pub use program::Program;
 pub use routine::{called, changes};
+pub use usage::{Blind, Counter, Holder, Place, Usage};
 pub use uses::{Known, Reading, Thing, Use, Uses, lower, uses};

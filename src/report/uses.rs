@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde_json::{Value, json};
 
 use super::Style;
-use crate::queries::{Answer, Use};
+use crate::queries::{Usage, Use};
 
 /// So many queries are shown to people.
 const MOST: usize = 20;
@@ -24,9 +24,9 @@ fn way(how: Use) -> &'static str {
 }
 
 /// The answer for people.
-pub fn human(answer: &Answer, style: Style) -> String {
+pub fn human(answer: &Usage, style: Style) -> String {
     let mut out = String::new();
-    let Answer { name, kind, objects, queries, counters, places, blind } = answer;
+    let Usage { name, kind, objects, queries, counters, places, blind } = answer;
     let _ = writeln!(out, "{}", style.bold(&format!("{kind} {name}")));
     if !objects.is_empty() {
         let _ = writeln!(out, "\nObjects in the server:");
@@ -79,7 +79,7 @@ pub fn human(answer: &Answer, style: Style) -> String {
 }
 
 /// The answer for programs.
-pub fn json(answer: &Answer) -> Value {
+pub fn json(answer: &Usage) -> Value {
     fn timed<T: serde::Serialize>(value: &T, key: &str, seconds: Option<i64>) -> Value {
         let mut value = json!(value);
         value[key] = json!(time(seconds));

@@ -91,7 +91,7 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {
-    let home = state.nodes.iter().all(super::Node::at_home)
+    let home = state.nodes.iter().all(super::Node::in_service)
         && !state.method.window().is_there()
         && !state.method.guards().is_there()
         && !state.method.copy().is_there()

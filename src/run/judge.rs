@@ -8,7 +8,7 @@ fn problem(kind: FaultKind, passing: bool, text: String) -> Problem {
 }
 
 /// Looks at every node. The node that this run has away is held to less than the others; with the goal `stop`, when
-/// it is to be brought home whatever becomes of the others, it alone is looked at.
+/// it is to be put back into service whatever becomes of the others, it alone is looked at.
 pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) -> Result<(), Problem> {
     let away = state.away();
     // One that is gone is named before those that miss it.
@@ -75,8 +75,8 @@ pub(super) fn room(plan: &RunPlan, state: &State, seen: &[Seen]) -> Result<(), P
     ))
 }
 
-/// Whether a node that is out of rotation is in a state from which it can be brought home.
-pub(super) fn can_come_home(it: &Seen) -> bool {
+/// Whether a node that is out of rotation is in a state from which it can be put back into service.
+pub(super) fn can_return(it: &Seen) -> bool {
     it.unreachable.is_none() && it.busy.is_none() && it.primary && (it.synced || it.desync)
 }
 

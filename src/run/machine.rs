@@ -287,7 +287,7 @@ impl Machine {
         }
         state.method.steps().failed(action, &fault, &self.plan.passes[state.pass]);
         match action {
-            // The node may be on its way out or not: it is brought home either way. Some of the triggers may be there: they go before
+            // The node may be on its way out or not: it is put back into service either way. Some of the triggers may be there: they go before
             // the run ends.
             Action::Drain { .. } | Action::Clear | Action::Vet { .. } | Action::Guard | Action::OpenWindow => {
                 state.stop_for(fault)

@@ -39,7 +39,7 @@ pub struct Node {
 
 impl Node {
     /// In rotation and not desynced: nothing of this run is left on it.
-    pub fn at_home(&self) -> bool {
+    pub fn in_service(&self) -> bool {
         self.place == Place::Serving && !self.desynced
     }
 }
@@ -274,7 +274,7 @@ impl State {
 
     /// The one node that this run has out of rotation, or desynced.
     pub(super) fn away(&self) -> Option<usize> {
-        self.nodes.iter().position(|node| !node.at_home())
+        self.nodes.iter().position(|node| !node.in_service())
     }
 
     /// Whether every node holds so many statements of the pass.

@@ -1,6 +1,6 @@
 //! What a survey teaches: observations win over what was remembered.
 
-use super::judge::{can_come_home, judge, room};
+use super::judge::{can_return, judge, room};
 use super::retreat::check_way_back;
 use super::state::{Flight, Problem};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
@@ -32,11 +32,11 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
         state.now.sound = judge(plan, state, Goal::Forward, seen).is_ok();
         return;
     };
-    if problem.passing && home_first(plan, state, seen) {
+    if problem.passing && returns_first(plan, state, seen) {
         state.now.surveyed = true;
         return;
     }
-    // A node that this run has out of rotation is waited for even when the run is to stop: it alone can be brought home.
+    // A node that this run has out of rotation is waited for even when the run is to stop: it alone can be put back into service.
     let worth = state.goal != Goal::Stop || state.away().is_some();
     // Before anything has changed a node that is gone is a reason to refuse, and one that only has to catch up is none.
     let begun = state.touched || seen.iter().any(|it| it.busy.is_some());
@@ -48,7 +48,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
 }
 
 /// Whether the node that is out of rotation has what it is to have: it serves again before the others are waited for.
-fn home_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
+fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
     let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
     let Some(target) = state.target(pass) else { return false };
     state.flight.is_none()
@@ -81,10 +81,10 @@ fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Proble
     let away = state.away();
     if let Some(node) = away {
         if problem.fault.kind == FaultKind::Unknown {
-            // Another node may be meant. This one comes home if its own schema is what it should be, and only then.
+            // Another node may be meant. This one returns to service if its own schema is what it should be, and only then.
             state.nodes[node].compared = false;
         }
-        state.now.stuck = !can_come_home(&seen[node]);
+        state.now.stuck = !can_return(&seen[node]);
     }
     state.stop_for(problem.fault);
     state.now.surveyed = true;
@@ -100,7 +100,7 @@ fn places(state: &mut State, seen: &[Seen]) {
             node.desynced = false;
         }
         if node.place != Place::Serving && it.serving {
-            // Never left, or somebody has put it back: if it is still wanted out, it is drained anew. What was remembered of it is
+            // Never left, or somebody has put it back: if it is still wanted out, it is drained again. What was remembered of it is
             // put back in any case.
             node.place = if it.remembered { Place::Leaving } else { Place::Serving };
         }

@@ -145,7 +145,7 @@ impl Definition {
         Self::Known { context, sql }
     }
 
-    /// Everything that must be equal on all nodes, for eyes and for comparing.
+    /// Everything that must be equal on all nodes, to show and to compare.
     pub fn text(&self) -> Option<String> {
         match self {
             Self::Unreadable(_) => None,

@@ -352,7 +352,7 @@ async fn each_address_has_its_own_name() {
 }
 
 #[tokio::test]
-async fn a_restart_in_mid_drain_is_seen_and_mended() {
+async fn a_restart_in_mid_drain_is_seen_and_repaired() {
     for group in [None, group(1, 0)] {
         let server = Server::start(MEMORY, group);
         let before = tables(&server);

@@ -15,7 +15,7 @@ use crate::support::{schema, schema_with, shared, trial};
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("verify::equal_nodes_have_converged", equal_nodes_have_converged),
-        trial("verify::every_kind_of_difference_is_found_and_mended", every_kind_of_difference_is_found_and_mended),
+        trial("verify::every_kind_of_difference_is_found_and_repaired", every_kind_of_difference_is_found_and_repaired),
         trial("verify::what_may_differ_is_no_difference", what_may_differ_is_no_difference),
         trial("verify::accounts_are_compared_without_their_passwords", accounts_are_compared_without_their_passwords),
         trial("verify::scope_and_exit_codes", scope_and_exit_codes),
@@ -104,7 +104,7 @@ async fn equal_nodes_have_converged() -> Result<(), Error> {
     Ok(())
 }
 
-async fn every_kind_of_difference_is_found_and_mended() -> Result<(), Error> {
+async fn every_kind_of_difference_is_found_and_repaired() -> Result<(), Error> {
     let sandbox = shared().await;
     fresh(&sandbox).await;
     everywhere(&sandbox, OBJECTS).await;

@@ -40,7 +40,7 @@ pub(super) struct HaProxy {
 
 /// What was found of one node before its drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct BeforeDrain {
     servers: Vec<FoundServer>,
 }
 
@@ -268,7 +268,7 @@ impl HaProxy {
         if level.trim() == "admin" { Ok(()) } else { Err(self.forbidden(level.lines().next().unwrap_or("unknown"))) }
     }
 
-    async fn find(&self, node: &str) -> Result<Found, Error> {
+    async fn find(&self, node: &str) -> Result<BeforeDrain, Error> {
         let (_, _, servers) = self.current().await?;
         let places = self.places(node, &servers)?;
         for place in &places {
@@ -286,19 +286,21 @@ impl HaProxy {
                 ));
             }
         }
-        Ok(Found { servers: places.into_iter().map(|server| FoundServer::now(server, self.name_of(node))).collect() })
+        Ok(BeforeDrain {
+            servers: places.into_iter().map(|server| FoundServer::now(server, self.name_of(node))).collect(),
+        })
     }
 
     /// A place that was drained but not saved would never be put back in rotation.
-    async fn extended(&self, node: &str, found: &Found) -> Result<Found, Error> {
+    async fn extended(&self, node: &str, found: &BeforeDrain) -> Result<BeforeDrain, Error> {
         let (_, _, servers) = self.current().await?;
         let places = self.places(node, &servers)?;
         let new = places.into_iter().filter(|server| found.of(server).is_none());
         let new = new.map(|server| FoundServer::now(server, self.name_of(node)));
-        Ok(Found { servers: found.servers.iter().cloned().chain(new).collect() })
+        Ok(BeforeDrain { servers: found.servers.iter().cloned().chain(new).collect() })
     }
 
-    async fn set_drain(&self, node: &str, found: &Found) -> Result<(), Error> {
+    async fn set_drain(&self, node: &str, found: &BeforeDrain) -> Result<(), Error> {
         let (process, _, servers) = self.current().await?;
         for server in self.places(node, &servers)? {
             let name = format!("{}/{}", server.backend, server.name);
@@ -333,7 +335,7 @@ impl HaProxy {
     }
 
     /// Drains the servers that were there at the beginning, whatever a reload has brought beside them.
-    async fn drain_known(&self, found: &Found) -> Result<(), Error> {
+    async fn drain_known(&self, found: &BeforeDrain) -> Result<(), Error> {
         let (process, _, servers) = self.current().await?;
         for was in &found.servers {
             if let Some(is) = was.among(&servers).filter(|is| !keeps_away(is)) {
@@ -399,7 +401,7 @@ impl HaProxy {
     }
 }
 
-impl Found {
+impl BeforeDrain {
     fn of(&self, server: &Server) -> Option<&FoundServer> {
         self.servers.iter().find(|found| found.backend == server.backend && server.is(&found.server))
     }
@@ -502,7 +504,7 @@ impl Balancer for HaProxy {
 }
 
 impl HaProxy {
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a Found, Error> {
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Haproxy(found) => Ok(found),
             _ => Err(super::other_kind(&self.label)),

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::tables::{Server, admin};
-use super::{Found, FoundServer, HaProxy, Process, standing};
+use super::{BeforeDrain, FoundServer, HaProxy, Process, standing};
 use crate::balancer::{Error, Trouble};
 
 /// How long the first verdict of a health check may take. HAProxy's own `inter` is 2 s.
@@ -46,7 +46,7 @@ fn name_of(server: &Server) -> String {
 impl HaProxy {
     /// Puts what is drained and empty into maintenance. Returns what has to be put back from then on, where anything was changed.
     /// What somebody has put there already stays as it is, and so does a server without a weight, which cannot be marked.
-    pub(super) async fn set_shut(&self, found: &Found) -> Result<Option<Found>, Error> {
+    pub(super) async fn set_shut(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
         let (process, _, servers) = self.current().await?;
         let pid = self.pid(process).await?;
         let mut after = found.clone();
@@ -79,7 +79,7 @@ impl HaProxy {
     }
 
     /// Whether a server of the node is closed, and has our mark from another process: this one has read it from a file.
-    pub(super) async fn is_marked_in(&self, found: &Found) -> Result<bool, Error> {
+    pub(super) async fn is_marked_in(&self, found: &BeforeDrain) -> Result<bool, Error> {
         let (process, _, servers) = self.current().await?;
         let pid = self.pid(process).await?;
         if found.servers.iter().any(|was| was.shut.is_some() && was.shut == pid) {
@@ -89,7 +89,7 @@ impl HaProxy {
         Ok(found.servers.iter().any(|was| was.among(&servers).is_some_and(|is| ours(was, is))))
     }
 
-    pub(super) async fn put_back(&self, found: &Found) -> Result<(), Error> {
+    pub(super) async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
         let (process, ..) = self.current().await?;
         // What fails here is tried again below, where it is reported.
         if let Ok(true) = self.reopen(process, found).await {
@@ -110,7 +110,7 @@ impl HaProxy {
     }
 
     /// From our maintenance back to the drain, which keeps the load balancing away for now. Returns whether there was any.
-    async fn reopen(&self, process: Process, found: &Found) -> Result<bool, Error> {
+    async fn reopen(&self, process: Process, found: &BeforeDrain) -> Result<bool, Error> {
         let (servers, pid) = (self.read(process).await?, self.pid(process).await?);
         let mut any = false;
         for was in &found.servers {
@@ -145,7 +145,7 @@ impl HaProxy {
 
     /// A server that leaves maintenance is UP until its health check has looked (`_srv_update_status_adm` in HAProxy's
     /// `server.c`), so the first verdict is waited for after the drain. With `fall 1` it does not show; then the time runs out.
-    async fn wait_checked(&self, process: Process, found: &Found) -> Result<(), Error> {
+    async fn wait_checked(&self, process: Process, found: &BeforeDrain) -> Result<(), Error> {
         let began = self.read(process).await?;
         let started = tokio::time::Instant::now();
         while started.elapsed() < CHECKED_WITHIN {
@@ -222,7 +222,7 @@ impl HaProxy {
         Ok(())
     }
 
-    pub(super) async fn missing_of(&self, found: &Found) -> Result<Option<String>, Error> {
+    pub(super) async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
         let (_, _, servers) = self.current().await?;
         Ok(found.servers.iter().filter(|was| was.usable).find_map(|was| {
             let name = was.name();

@@ -39,7 +39,7 @@ pub(super) struct MaxScale {
 
 /// What was found before a drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct BeforeDrain {
     server: String,
     maintenance: bool,
     draining: bool,
@@ -106,7 +106,7 @@ enum Verb {
 }
 
 /// An answer: status and body.
-struct Answer {
+struct HttpResponse {
     status: u16,
     body: Value,
 }
@@ -151,7 +151,7 @@ impl MaxScale {
         Ok(config.into())
     }
 
-    async fn request(&self, verb: Verb, path: &str) -> Result<Answer, Error> {
+    async fn request(&self, verb: Verb, path: &str) -> Result<HttpResponse, Error> {
         let agent = self.agent()?;
         let who = self.user.as_deref().unwrap_or("the token");
         let password = self.password.get(&self.label, who).await?;
@@ -197,7 +197,7 @@ impl MaxScale {
                 .error(Trouble::Forbidden, format!("MaxScale did not accept {who} for {url} (status {status})."))
                 .hint(hint));
         }
-        Ok(Answer { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
+        Ok(HttpResponse { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
     }
 
     async fn get(&self, path: &str) -> Result<Value, Error> {
@@ -205,7 +205,7 @@ impl MaxScale {
         if answer.status == 200 { Ok(answer.body) } else { Err(self.refused("GET", path, &answer)) }
     }
 
-    fn refused(&self, verb: &str, path: &str, answer: &Answer) -> Error {
+    fn refused(&self, verb: &str, path: &str, answer: &HttpResponse) -> Error {
         let detail = answer.body.pointer("/errors/0/detail").and_then(Value::as_str).unwrap_or("no reason");
         let trouble = match answer.status {
             404 => Trouble::Settings,
@@ -285,11 +285,11 @@ impl MaxScale {
         self.view().await
     }
 
-    async fn remembered(&self, node: &str) -> Result<Found, Error> {
+    async fn remembered(&self, node: &str) -> Result<BeforeDrain, Error> {
         let servers = self.servers().await?;
         let server = self.find(node, &servers)?;
         let master = server.is("Master") && !server.keeps_away();
-        Ok(Found {
+        Ok(BeforeDrain {
             master: if master { Some(self.choice(node, &server.name).await?) } else { None },
             server: server.name.clone(),
             maintenance: server.is("Maintenance"),
@@ -298,13 +298,13 @@ impl MaxScale {
         })
     }
 
-    async fn server(&self, found: &Found) -> Result<Server, Error> {
+    async fn server(&self, found: &BeforeDrain) -> Result<Server, Error> {
         self.servers().await?.into_iter().find(|server| server.name == found.server).ok_or_else(|| {
             self.error(Trouble::Settings, format!("MaxScale has no server `{}` any more.", found.server))
         })
     }
 
-    async fn set_drain(&self, found: &Found) -> Result<(), Error> {
+    async fn set_drain(&self, found: &BeforeDrain) -> Result<(), Error> {
         let server = self.server(found).await?;
         if server.keeps_away() {
             return Ok(());
@@ -323,7 +323,13 @@ impl MaxScale {
         self.put("set", state, found, Server::keeps_away).await
     }
 
-    async fn put(&self, verb: &str, state: &str, found: &Found, shown: impl Fn(&Server) -> bool) -> Result<(), Error> {
+    async fn put(
+        &self,
+        verb: &str,
+        state: &str,
+        found: &BeforeDrain,
+        shown: impl Fn(&Server) -> bool,
+    ) -> Result<(), Error> {
         let path = format!("/v1/servers/{}/{verb}?state={state}", percent(&found.server));
         let answer = self.request(Verb::Put, &path).await?;
         if !matches!(answer.status, 200 | 204) {
@@ -348,7 +354,7 @@ impl MaxScale {
         }
     }
 
-    async fn look(&self, found: &Found) -> Result<Watch, Error> {
+    async fn look(&self, found: &BeforeDrain) -> Result<Watch, Error> {
         let server = self.server(found).await?;
         let mut notes = Vec::new();
         if server.pooled > 0 {
@@ -360,7 +366,7 @@ impl MaxScale {
         Ok(Watch { holds: server.keeps_away(), sessions: Some(server.connections), notes, ..Watch::default() })
     }
 
-    async fn put_back(&self, found: &Found) -> Result<(), Error> {
+    async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
         self.put_state_back(found).await?;
         let Some(choice) = &found.master else { return Ok(()) };
         self.restore_choice(&found.server, choice).await.map_err(|error| {
@@ -371,7 +377,7 @@ impl MaxScale {
         })
     }
 
-    async fn put_state_back(&self, found: &Found) -> Result<(), Error> {
+    async fn put_state_back(&self, found: &BeforeDrain) -> Result<(), Error> {
         let server = self.server(found).await?;
         let result = if found.maintenance {
             if server.is("Maintenance") {
@@ -401,12 +407,12 @@ impl MaxScale {
         })
     }
 
-    async fn missing_of(&self, found: &Found) -> Result<Option<String>, Error> {
+    async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
         let server = self.server(found).await?;
         Ok((found.usable && !server.standing().is_usable()).then(|| format!("{} is {}", server.name, server.state)))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a Found, Error> {
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Maxscale(found) => Ok(found),
             _ => Err(super::other_kind(&self.label)),

@@ -67,7 +67,7 @@ pub(super) struct ProxySql {
 
 /// What was found before a drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct BeforeDrain {
     host: String,
     port: u16,
     tables: Tables,
@@ -75,7 +75,7 @@ pub struct Found {
     uptime: u64,
 }
 
-impl Found {
+impl BeforeDrain {
     fn server(&self) -> Server<'_> {
         (&self.host, self.port)
     }
@@ -112,7 +112,7 @@ impl ProxySql {
             .ok_or_else(|| self.error(Trouble::Settings, format!("The configuration has no node {node}.")))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a Found, Error> {
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Proxysql(found) => Ok(found),
             _ => Err(super::other_kind(&self.login.label)),
@@ -212,7 +212,7 @@ impl ProxySql {
     }
 
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
-    async fn change(&self, found: &Found, change: Change) -> Result<(), Error> {
+    async fn change(&self, found: &BeforeDrain, change: Change) -> Result<(), Error> {
         let mut admin = self.connect().await?;
         let mut attempt = 1;
         let result = loop {
@@ -240,7 +240,7 @@ impl ProxySql {
     }
 
     /// ProxySQL does not have the node any more, so nothing can be drained there or put back.
-    fn gone(&self, found: &Found, uptime: u64) -> Error {
+    fn gone(&self, found: &BeforeDrain, uptime: u64) -> Error {
         let why = if uptime < found.uptime {
             "it was restarted, and what was not saved to its disk is lost"
         } else {
@@ -330,14 +330,14 @@ impl ProxySql {
         Ok(view)
     }
 
-    async fn find(&self, node: &str) -> Result<Found, Error> {
+    async fn find(&self, node: &str) -> Result<BeforeDrain, Error> {
         let (host, port) = self.server(node)?;
         let mut admin = self.connect().await?;
         let tables = self.tables(&mut admin).await?;
         self.drained(&mut admin, &tables, (host, port)).await?;
         let uptime = self.uptime(&mut admin).await?;
         admin.close().await;
-        Ok(Found { host: host.to_owned(), port, tables, uptime })
+        Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime })
     }
 
     /// What a LOAD has to publish to drain the server, when nothing speaks against it.
@@ -351,11 +351,11 @@ impl ProxySql {
         tables.drained(server, |hostgroup| self.ours(hostgroup)).map_err(|why| self.error(Trouble::Refused, why))
     }
 
-    async fn set_drain(&self, found: &Found) -> Result<(), Error> {
+    async fn set_drain(&self, found: &BeforeDrain) -> Result<(), Error> {
         self.change(found, Change::Drain).await
     }
 
-    async fn set_drain_by(&self, admin: &mut Admin, found: &Found) -> Result<(), Error> {
+    async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let server = found.server();
         let tables = self.tables(admin).await?;
         if tables.of(server).next().is_none() {
@@ -392,7 +392,7 @@ impl ProxySql {
         rows.peek().is_some() && rows.all(ServerRow::keeps_away)
     }
 
-    async fn look(&self, found: &Found) -> Result<Watch, Error> {
+    async fn look(&self, found: &BeforeDrain) -> Result<Watch, Error> {
         let mut admin = self.connect().await?;
         let tables = self.tables(&mut admin).await?;
         let uptime = self.uptime(&mut admin).await?;
@@ -424,7 +424,7 @@ impl ProxySql {
         Ok(Watch { holds: self.holds(&tables, found.server()), sessions: Some(used), notes, ..Watch::default() })
     }
 
-    async fn put_back(&self, found: &Found) -> Result<(), Error> {
+    async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
         let result = self.change(found, Change::Return).await;
         if result.is_ok() {
             let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
@@ -449,7 +449,7 @@ impl ProxySql {
         })
     }
 
-    async fn put_back_by(&self, admin: &mut Admin, found: &Found) -> Result<(), Error> {
+    async fn put_back_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let (was, server) = (&found.tables, found.server());
         let (now, given) = (self.tables(admin).await?, self.given());
         if now.of(server).next().is_none() {
@@ -474,7 +474,7 @@ impl ProxySql {
         Ok(())
     }
 
-    async fn missing_of(&self, found: &Found) -> Result<Option<String>, Error> {
+    async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
         let mut admin = self.connect().await?;
         let now = self.tables(&mut admin).await?;
         admin.close().await;

@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 
 use super::follow::follow;
 use super::tape::waits_for;
-use super::{copy, twin};
+use super::method::copy;
+use super::twin;
 use crate::cluster::{ClusterError, Connector, Session, facts, quote_name};
 use crate::config::Settings;
 use crate::ddl::model::Catalog;

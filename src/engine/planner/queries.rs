@@ -6,7 +6,7 @@ use crate::config::Settings;
 use crate::ddl::Reason;
 use crate::engine::uses::{Digests, digests, known, needles};
 use crate::plan::{Draft, taken};
-use crate::queries::{Finder, Found, Thing, Use, Wanted};
+use crate::queries::{Finder, MatchingQuery, Thing, Use, Wanted};
 
 /// Conditions of a roll that say what no query may use meanwhile.
 const UNUSED: &[&str] = &["dropped-column-unused", "new-column-unused", "renamed-column-unused"];
@@ -49,7 +49,7 @@ pub(super) async fn say(connector: &Connector, settings: &Settings, seen: &Table
         let home = draft.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
         let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
         digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
-        let found: Vec<Found> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
+        let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
         let told = told(&found, &digests);
         if *takes && !found.is_empty() {
             draft.judgement.reasons.push(Reason { code: "queries-use-it".to_owned(), text: told.clone() });
@@ -62,7 +62,7 @@ pub(super) async fn say(connector: &Connector, settings: &Settings, seen: &Table
     }
 }
 
-fn told(found: &[Found], digests: &Digests) -> String {
+fn told(found: &[MatchingQuery], digests: &Digests) -> String {
     let time = |seconds: i64| jiff::Timestamp::from_second(seconds).map(|time| time.to_string()).unwrap_or_default();
     if found.is_empty() {
         let since = digests.places.iter().filter_map(|place| place.since).min();

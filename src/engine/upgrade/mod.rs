@@ -59,7 +59,7 @@ pub struct Wishes {
 }
 
 /// What a person will have answered.
-pub type Answer = Pin<Box<dyn Future<Output = bool>>>;
+pub type Confirmation = Pin<Box<dyn Future<Output = bool>>>;
 
 /// How an upgrade talks to the operator.
 pub trait Console {
@@ -67,7 +67,7 @@ pub trait Console {
     fn tell(&self, run: Option<&str>, event: &UpgradeEvent);
 
     /// Asks a question; `true` means yes. Must not block: the run holds its lease meanwhile.
-    fn ask(&self, question: &str) -> Answer;
+    fn ask(&self, question: &str) -> Confirmation;
 }
 
 /// What every command of `schema upgrade` works with.

@@ -31,13 +31,13 @@ struct Lack<'a> {
 
 /// What was found, by level and account.
 #[derive(Default)]
-struct Found<'a> {
+struct MissingGrants<'a> {
     missing: BTreeMap<(Level, &'a str), Lack<'a>>,
     untold: BTreeSet<(usize, &'a str, &'a str)>,
 }
 
 fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    let mut found = Found::default();
+    let mut found = MissingGrants::default();
     for (name, facts) in scene.seen() {
         if let Err(unseen) = &facts.privileges {
             notes.unseen(name, format!("The account's grants on node {name} could not be read: {}.", unseen.why), "");
@@ -80,7 +80,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
     }
 }
 
-impl<'a> Found<'a> {
+impl<'a> MissingGrants<'a> {
     fn require(&mut self, node: &'a str, facts: &'a NodeFacts, privilege: &'a str, on: &Level, why: &'static str) {
         if may(facts, privilege, on) {
             return;

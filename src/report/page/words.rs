@@ -156,7 +156,7 @@ fn stage_in(state: &Record, node: usize, step: &str) -> Stage {
     let Some(seen) = state.nodes.get(node) else { return Stage::Serving };
     let flies = state.flight.as_ref().is_some_and(|flight| flight.node == node);
     match seen.place {
-        _ if step == "end" && seen.at_home() => Stage::Serving,
+        _ if step == "end" && seen.in_service() => Stage::Serving,
         Place::Serving => Stage::Serving,
         _ if flies => Stage::Changing,
         Place::Leaving if step == "drain" => Stage::Draining,

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, failed_by};
-use super::nodes::Nodes;
-use super::pace::{Pace, rest};
-use super::planner::looks_at_few;
-use super::trial::AS_SENT;
 use crate::cluster::journal::marks_table;
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::executor::{Executor, failed_by};
+use crate::engine::nodes::Nodes;
+use crate::engine::pace::{Pace, rest};
+use crate::engine::planner::looks_at_few;
+use crate::engine::trial::AS_SENT;
 use crate::plan::{Again, PlannedStatement};
 use crate::queries::{Parts, change};
 use crate::run::{Answer, Event, Fault, FaultKind};
@@ -54,9 +54,9 @@ struct Mark {
     changed: u64,
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Runs the row changes of a pass, or finds that they have run.
-    pub(super) async fn change_rows(&mut self, pass: usize) -> Answer {
+    pub(in crate::engine) async fn change_rows(&mut self, pass: usize) -> Answer {
         let statements: Vec<PlannedStatement> = self.statements(pass).into_iter().cloned().collect();
         let started = Instant::now();
         let changed = match statements.as_slice() {
@@ -155,7 +155,7 @@ impl Crew<'_> {
     }
 
     /// One statement, part after part. The rows that it changed, those of earlier tries included.
-    pub(super) async fn in_parts(&mut self, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+    pub(in crate::engine) async fn in_parts(&mut self, statement: &PlannedStatement) -> Result<u64, ClusterError> {
         let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.clone()) else { return Ok(0) };
         let mut session = self.nodes.session(0).await?;
         let marks = self.marks(&mut session).await?;
@@ -261,7 +261,7 @@ impl Crew<'_> {
     }
 
     /// Changes what clients have written since a change of rows, for a pass that rests on it. Why that failed, where it did.
-    pub(super) async fn change_again(&mut self, pass: usize) -> Option<Answer> {
+    pub(in crate::engine) async fn change_again(&mut self, pass: usize) -> Option<Answer> {
         let again: Vec<Again> =
             self.statements(pass).into_iter().flat_map(|statement| statement.again.clone()).collect();
         for one in again {
@@ -294,7 +294,11 @@ impl Crew<'_> {
     }
 
     /// Runs it over the whole table, again and again, until hardly a row is left to change. How many were changed.
-    pub(super) async fn until_few(&mut self, again: &Again, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+    pub(in crate::engine) async fn until_few(
+        &mut self,
+        again: &Again,
+        statement: &PlannedStatement,
+    ) -> Result<u64, ClusterError> {
         /// So few are written in a moment.
         const FEW: u64 = 20;
         const ROUNDS: usize = 10;
@@ -391,7 +395,7 @@ impl Crew<'_> {
     }
 
     /// Forgets a statement's progress, so that it starts over.
-    pub(super) async fn forget_mark(&mut self, unit: usize) -> Result<(), ClusterError> {
+    pub(in crate::engine) async fn forget_mark(&mut self, unit: usize) -> Result<(), ClusterError> {
         let mut session = self.nodes.session(0).await?;
         let marks = self.marks(&mut session).await?;
         session

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Found, Use};
+use super::{MatchingQuery, Use};
 
 /// An object of the server that names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -57,7 +57,7 @@ pub struct Counter {
 
 /// The users of a thing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct Usage {
     /// What was asked for, with its database.
     pub name: String,
     /// `table`, `column`, `index`, `routine`.
@@ -65,7 +65,7 @@ pub struct Answer {
     /// Objects of the server.
     pub objects: Vec<Holder>,
     /// Queries that were seen.
-    pub queries: Vec<Found>,
+    pub queries: Vec<MatchingQuery>,
     /// What the server counts.
     pub counters: Vec<Counter>,
     /// Where was looked.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, NOT_KEPT, failed};
-use super::fingerprint::{Objects, objects};
-use super::in_use::{DOUBT, InUse, Table, is};
-use super::look::{changes_or, provider};
-use super::migrate::{ClientSession, Sender};
-use super::nodes::Nodes;
 use crate::cluster::facts::signs_of_locks;
 use crate::cluster::{ClusterError, Session};
+use crate::engine::executor::{Executor, NOT_KEPT, failed};
+use crate::engine::fingerprint::{Objects, objects};
+use crate::engine::in_use::{DOUBT, InUse, Table, is};
+use crate::engine::look::{changes_or, provider};
+use crate::engine::migrate::{ClientSession, Sender};
+use crate::engine::nodes::Nodes;
 use crate::plan::AfterDrainTimeout;
 use crate::plan::check::names;
 use crate::run::{Answer, Direction, Event, Fault, FaultKind};
@@ -153,9 +153,9 @@ async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Look>, Cluste
     join_all(observers.map(|observer| look(observer, objects))).await.into_iter().collect()
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Waits until nothing on any node could hold the statement up.
-    pub(super) async fn clear(&mut self, pass: usize) -> Answer {
+    pub(in crate::engine) async fn clear(&mut self, pass: usize) -> Answer {
         let objects = objects(&self.statements(pass));
         let mut started = Instant::now();
         let (mut told, mut closed) = (false, false);
@@ -247,7 +247,7 @@ impl Crew<'_> {
     }
 
     /// Sends the statement, or its inverse, from the first node of the plan.
-    pub(super) async fn toi(&mut self, pass: usize, direction: Direction) -> Answer {
+    pub(in crate::engine) async fn toi(&mut self, pass: usize, direction: Direction) -> Answer {
         let Some((statement, sql, before)) = self.text(pass, 0, direction) else {
             return Answer::Failed(failed(NOT_KEPT));
         };
@@ -276,7 +276,7 @@ impl Crew<'_> {
 
     /// Sends a text in TOI, and waits until every node has finished it. `before` goes before it in the same session, unless
     /// it is that of a client, who has done so.
-    pub(super) async fn send(
+    pub(in crate::engine) async fn send(
         &mut self,
         statement: usize,
         sql: String,
@@ -287,7 +287,7 @@ impl Crew<'_> {
     }
 
     /// The same; `told` says whether it is one of the plan's own, whose beginning and end are reported.
-    pub(super) async fn deliver(
+    pub(in crate::engine) async fn deliver(
         &mut self,
         statement: usize,
         sql: String,
@@ -365,7 +365,7 @@ impl Crew<'_> {
         Ok(())
     }
 
-    pub(super) async fn toi_session(&self, before: &str) -> Result<Session, ClusterError> {
+    pub(in crate::engine) async fn toi_session(&self, before: &str) -> Result<Session, ClusterError> {
         let mut session = self.nodes.session(0).await?;
         // What ends a statement on one node ends it on no other. And whatever the migration's own settings did, the last
         // word on whether the statement reaches the others is had here.

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::{LOOK, no_plan};
 use crate::cluster::ClusterError;
-use crate::engine::crew::{Crew, failed};
+use crate::engine::executor::{Executor, failed};
 use crate::engine::guards::{answer, is_among, triggers};
 use crate::engine::nodes::Nodes;
 use crate::plan::{Again, ColumnChange, GUARD_PREFIX, PlannedStatement, RowWork};
@@ -34,7 +34,7 @@ struct Work {
     before: String,
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Whether the pass changes a column so.
     pub(super) fn has_new_column(&self, pass: usize) -> bool {
         self.statement(pass, 0).is_some_and(|statement| statement.new_column.is_some())

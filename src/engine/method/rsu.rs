@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::crew::{Crew, NOT_KEPT, POLL, failed, failed_by};
-use super::look::provider;
-use super::signals::Stop;
-use super::under_way::Flight;
 use crate::balancer::Trouble;
 use crate::cluster::{ClusterError, Outcome, Session, quote_name};
+use crate::engine::executor::{Executor, NOT_KEPT, POLL, failed, failed_by};
+use crate::engine::look::provider;
+use crate::engine::signals::Stop;
+use crate::engine::under_way::Flight;
 use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, PlannedStatement};
 use crate::run::{Answer, Begun, Direction, Event, Fault, FaultKind};
@@ -45,9 +45,9 @@ enum Held {
     Absent,
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Sets `wsrep_desync=ON`.
-    pub(super) async fn desync(&mut self, node: usize) -> Answer {
+    pub(in crate::engine) async fn desync(&mut self, node: usize) -> Answer {
         let started = Instant::now();
         let answer = self.set_desync(node, true).await;
         self.seconds.prove += started.elapsed().as_secs_f64();
@@ -73,7 +73,7 @@ impl Crew<'_> {
     }
 
     /// Sends the statement, and proves that RSU began while the gate holds it.
-    pub(super) async fn begin(
+    pub(in crate::engine) async fn begin(
         &mut self,
         node: usize,
         pass: usize,
@@ -254,7 +254,11 @@ impl Crew<'_> {
         }
     }
 
-    async fn proof_look(&mut self, node: usize, thread: u32) -> Result<(Held, super::look::Provider), ClusterError> {
+    async fn proof_look(
+        &mut self,
+        node: usize,
+        thread: u32,
+    ) -> Result<(Held, crate::engine::look::Provider), ClusterError> {
         let observer = self.observer(node).await?;
         let state: Option<Option<String>> = observer
             .query(&format!(
@@ -327,7 +331,7 @@ impl Crew<'_> {
     }
 
     /// Opens the gate and waits for the end. `cancelled` turns true when the statement was killed on purpose.
-    pub(super) async fn release(&mut self, node: usize, cancelled: &std::cell::Cell<bool>) -> Answer {
+    pub(in crate::engine) async fn release(&mut self, node: usize, cancelled: &std::cell::Cell<bool>) -> Answer {
         let name = self.name(node);
         let Some(mut flight) = self.roll.flight.take() else {
             return Answer::Unsure("No statement of this process runs there.".to_owned());
@@ -435,7 +439,7 @@ impl Crew<'_> {
     }
 
     /// Ends whatever statement of ours is left on a node: the one in flight, or one that a dead process left running.
-    pub(super) async fn kill(&mut self, node: usize, pass: usize) -> Answer {
+    pub(in crate::engine) async fn kill(&mut self, node: usize, pass: usize) -> Answer {
         let killed = match self.roll.flight.take() {
             Some(flight) => match self.nodes.connector.kill_query(&flight.node, flight.thread).await {
                 Ok(()) => finish(flight).await.map(drop).or_else(|error| match error {
@@ -481,7 +485,7 @@ impl Crew<'_> {
     }
 
     /// Waits for an empty receive queue, sets `wsrep_desync=OFF` and waits for Synced.
-    pub(super) async fn catch_up(&mut self, node: usize) -> Answer {
+    pub(in crate::engine) async fn catch_up(&mut self, node: usize) -> Answer {
         let started = Instant::now();
         match self.try_catch_up(node).await {
             Ok(queue) => {

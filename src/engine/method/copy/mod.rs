@@ -16,12 +16,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub(in crate::engine) use tool::tool_version;
 pub(in crate::engine) use traces::leftovers;
 
-use super::clients::DENIED;
-use super::crew::{Crew, failed, failed_by};
-use super::nodes::Nodes;
-use super::triggers::Log;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::Settings;
+use crate::engine::clients::DENIED;
+use crate::engine::executor::{Executor, failed, failed_by};
+use crate::engine::nodes::Nodes;
+use crate::engine::triggers::Log;
 use crate::plan::{COPY_TOOL, TableCopy, shell_word};
 use crate::run::{Answer, Direction, Event, Fault, FaultKind};
 use crate::sql::without_secrets;
@@ -37,7 +37,7 @@ const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 /// How long one question to all rows may take before a swap. As long as it takes, in effect: hours of copying hang on it.
 const COUNT_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-impl Crew<'_> {
+impl Executor<'_> {
     fn copy_names(&self, pass: usize) -> Option<(usize, TableCopy, Names)> {
         let statement = self.statement(pass, 0)?;
         // A text that may hold a secret is not in the journal, and its copy cannot be made again.
@@ -47,7 +47,7 @@ impl Crew<'_> {
     }
 
     /// Has the tool fill the second table, and looks whether it is whole.
-    pub(super) async fn copy(&mut self, pass: usize) -> Answer {
+    pub(in crate::engine) async fn copy(&mut self, pass: usize) -> Answer {
         if self.has_new_column(pass) {
             return self.fill_column(pass).await;
         }
@@ -184,7 +184,7 @@ impl Crew<'_> {
     }
 
     /// Swaps the table and its copy everywhere. A swap that has happened already is done.
-    pub(super) async fn swap(&mut self, pass: usize) -> Answer {
+    pub(in crate::engine) async fn swap(&mut self, pass: usize) -> Answer {
         if self.has_new_column(pass) {
             return self.swap_column(pass).await;
         }
@@ -208,7 +208,7 @@ impl Crew<'_> {
     }
 
     /// Whether the table was swapped on a node, for a survey.
-    pub(super) async fn swapped(&mut self, pass: usize, node: usize) -> Result<bool, ClusterError> {
+    pub(in crate::engine) async fn swapped(&mut self, pass: usize, node: usize) -> Result<bool, ClusterError> {
         if self.has_new_column(pass) {
             return self.column_swapped(pass, node).await;
         }
@@ -217,7 +217,7 @@ impl Crew<'_> {
     }
 
     /// What of a copy is still there, in words; `None` when nothing is.
-    pub(super) async fn copy_left(&mut self, pass: usize) -> Result<Option<String>, ClusterError> {
+    pub(in crate::engine) async fn copy_left(&mut self, pass: usize) -> Result<Option<String>, ClusterError> {
         if self.has_new_column(pass) {
             return self.column_left(pass).await;
         }
@@ -228,7 +228,7 @@ impl Crew<'_> {
     }
 
     /// Removes what a copy has left, and sees that nothing is.
-    pub(super) async fn tidy(&mut self, pass: usize) -> Answer {
+    pub(in crate::engine) async fn tidy(&mut self, pass: usize) -> Answer {
         if self.has_new_column(pass) {
             return self.tidy_column(pass).await;
         }

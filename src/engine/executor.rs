@@ -19,7 +19,7 @@ use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Direction, Event, EventSink, Fault, FaultKind, Seconds};
 
 /// What a run works with.
-pub(super) struct Crew<'a> {
+pub(super) struct Executor<'a> {
     pub(super) plan: Plan,
     pub(super) nodes: Nodes,
     pub(super) fleet: Fleet,
@@ -35,7 +35,7 @@ pub(super) struct Crew<'a> {
     pub(super) changed: BTreeSet<TableName>,
 }
 
-impl<'a> Crew<'a> {
+impl<'a> Executor<'a> {
     pub(super) fn new(
         connector: Connector,
         fleet: Fleet,
@@ -122,7 +122,7 @@ impl<'a> Crew<'a> {
     }
 
     /// Ends all sessions politely.
-    pub(super) async fn go_home(&mut self) {
+    pub(super) async fn close_sessions(&mut self) {
         if let Some(sampler) = self.sampler.take() {
             sampler.stop().await;
         }

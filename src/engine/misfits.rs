@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::crew::Crew;
+use super::executor::Executor;
 use super::look::{Look, one_of_each};
 use super::planner::CHECK_TIMEOUT;
 use super::under_way::Asked;
@@ -53,7 +53,7 @@ async fn misfit(
     connector.look(node, ask).await
 }
 
-impl Crew<'_> {
+impl Executor<'_> {
     /// Waits while a node that is back serves. In a window the rows are asked at the end of that time instead of after it:
     /// the statement has read and written the table, so a question that only reads it takes no longer.
     pub(super) async fn settle(&mut self, node: usize, state: &State) -> Answer {
