@@ -98,7 +98,7 @@ async fn quiet(nodes: u8) -> Scoped {
 /// A few classes under load, by the tool and in plain TOI.
 async fn classes(nodes: u8, megabytes: u64, args: &Args) -> Vec<Measured> {
     let loaded = Loaded::start(nodes, megabytes, args.clients).await;
-    let bench = Bench { sandbox: &loaded.sandbox, workload: &loaded.workload, neighbour: None };
+    let bench = Bench { sandbox: &loaded.sandbox, workload: &loaded.workload, neighbour: None, apart: args.apart };
     let mut all = Vec::new();
     for class in class::classes(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/bench")) {
         if !CLASSES.contains(&class.name.as_str()) {

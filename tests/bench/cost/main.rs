@@ -11,6 +11,7 @@
     clippy::print_stderr
 )]
 
+mod apart;
 mod aside;
 mod chart;
 mod class;
@@ -56,6 +57,9 @@ struct Args {
     /// processors and disk do to them, not the change.
     #[arg(long)]
     neighbour: bool,
+    /// Keeps the DDL of a drained node from taking the disk and the processors of the others. Needs root, and TMPDIR=/dev/shm.
+    #[arg(long, conflicts_with = "neighbour")]
+    apart: bool,
     /// Clients at work.
     #[arg(long, default_value_t = 12)]
     clients: u32,
@@ -112,6 +116,8 @@ fn main() {
             args.classes = QUICK.map(str::to_owned).to_vec();
         }
     }
+    let can_be_apart = std::env::temp_dir().starts_with(apart::MEMORY) && nix::unistd::geteuid().is_root();
+    assert!(!args.apart || can_be_apart, "--apart needs root, and TMPDIR={}", apart::MEMORY);
     down_all_on_signal().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     if !args.grow.is_empty() {
@@ -165,7 +171,12 @@ async fn run(args: &Args) -> Vec<Measured> {
         false => None,
     };
     let loaded = Loaded::start(args.nodes, args.size, args.clients).await;
-    let bench = Bench { sandbox: &loaded.sandbox, workload: &loaded.workload, neighbour: neighbour.as_deref() };
+    let bench = Bench {
+        sandbox: &loaded.sandbox,
+        workload: &loaded.workload,
+        neighbour: neighbour.as_deref(),
+        apart: args.apart,
+    };
     let mut all = Vec::new();
     for round in 1..=args.rounds {
         for (word, way) in [("schema", Way::Schema), ("toi", Way::PlainToi), ("pt", Way::PtOsc)] {

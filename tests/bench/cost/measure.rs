@@ -10,6 +10,7 @@ use galera_schema::sandbox::{Node, Sandbox};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::apart::DdlThread;
 use crate::class::Class;
 use crate::forecast;
 use crate::tool::{self, SCHEMA};
@@ -118,6 +119,8 @@ pub struct Bench<'a> {
     pub workload: &'a Workload,
     /// A server beside the cluster with the same table, to which no client comes.
     pub neighbour: Option<&'a Sandbox>,
+    /// See [`crate::apart`].
+    pub apart: bool,
 }
 
 /// The shortest stretch that gaps are looked for in.
@@ -217,12 +220,19 @@ impl Bench<'_> {
     fn by_schema(&self, class: &Class) -> Done {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), &class.sql).unwrap();
-        let mut command = Command::new(SCHEMA);
+        let mut command = Command::new("chrt");
+        command.args([if self.apart { "--idle" } else { "--other" }, "0", SCHEMA]);
         command.arg("--config").arg(self.sandbox.schema_toml()).args(["apply", "--yes", "--format", "ndjson"]);
         command.args(["--database", "app"]).arg(file.path());
         let metrics = tempfile::Builder::new().suffix(".prom").tempfile().unwrap();
         command.arg("--metrics").arg(metrics.path());
-        let (ran, pages) = forecast::beside(metrics.path(), || tool::run(&mut command));
+        let (runtime, mut thread) = (tokio::runtime::Handle::current(), None);
+        let follow = |line: &str| {
+            if self.apart {
+                DdlThread::follow(&mut thread, &serde_json::from_str(line).unwrap_or_default(), self.sandbox, &runtime);
+            }
+        };
+        let (ran, pages) = forecast::beside(metrics.path(), || tool::follow(&mut command, follow));
         let events: Vec<Value> = ran.stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let of = |kind: &'static str| events.iter().filter(move |event| event["kind"] == kind);
         let seconds =

@@ -1,6 +1,6 @@
 //! A program that is measured from outside: how long it took, and the most memory it had.
 
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ pub const SCHEMA: &str = env!("CARGO_BIN_EXE_schema");
 pub struct Ran {
     pub code: i32,
     pub wall: Duration,
-    /// The most resident memory, in MB, as far as it was seen in time: it is looked for every millisecond.
+    /// The most resident memory, in MB, as far as it was seen in time: it is looked for every 1 to 20 ms.
     pub peak_mb: f64,
     pub stdout: String,
     pub stderr: String,
@@ -20,18 +20,25 @@ pub struct Ran {
 
 /// Runs a program to its end.
 pub fn run(command: &mut Command) -> Ran {
+    follow(command, |_| ())
+}
+
+/// The same, and shows each line of its output when it comes.
+pub fn follow(command: &mut Command, mut line: impl FnMut(&str) + Send) -> Ran {
     let began = Instant::now();
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
     let status = format!("/proc/{}/status", child.id());
-    let (mut out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+    let (out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
     let all = |from: &mut dyn Read| {
         let mut bytes = Vec::new();
         from.read_to_end(&mut bytes).unwrap();
         String::from_utf8_lossy(&bytes).into_owned()
     };
     let (stdout, stderr, peak, code, wall) = std::thread::scope(|scope| {
-        let stdout = scope.spawn(move || all(&mut out));
+        let stdout = scope.spawn(move || {
+            BufReader::new(out).lines().map(|read| read.unwrap() + "\n").inspect(|read| line(read)).collect()
+        });
         let stderr = scope.spawn(move || all(&mut err));
         let mut peak = 0;
         let code = loop {
@@ -39,7 +46,8 @@ pub fn run(command: &mut Command) -> Ran {
             if let Some(status) = child.try_wait().unwrap() {
                 break status.code().unwrap_or(-1);
             }
-            std::thread::sleep(Duration::from_millis(1));
+            // Beside a long run this must not take the processors from the servers.
+            std::thread::sleep((began.elapsed() / 200).clamp(Duration::from_millis(1), Duration::from_millis(20)));
         };
         let wall = began.elapsed();
         (stdout.join().unwrap(), stderr.join().unwrap(), peak, code, wall)
