@@ -194,7 +194,7 @@ impl fmt::Display for ColumnType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.base.name())?;
         if matches!(self.base, BaseType::Enum | BaseType::Set) {
-            let members: Vec<String> = self.members.iter().map(|m| format!("'{}'", m.replace('\'', "''"))).collect();
+            let members: Vec<String> = self.members.iter().map(|member| crate::sql::quote_text(member)).collect();
             write!(f, "({})", members.join(","))?;
         }
         match (self.length, self.decimals) {
