@@ -177,7 +177,7 @@ mod tests {
             "repair": [
               {
                 "node": "n1",
-                "sql": "ALTER TABLE `app`.`t` ADD COLUMN `b` int(11)"
+                "sql": "ALTER TABLE `app`.`t` ADD COLUMN `b` int(11) DEFAULT NULL"
               }
             ]
           }

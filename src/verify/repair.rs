@@ -123,26 +123,30 @@ mod tests {
             &base,
             &table("  `a` int(11),\n  `n` int(11),\n  `b` bigint(20),\n  `d` int(11)"),
             &[
-                "ALTER TABLE `app`.`t` DROP COLUMN `c`, ADD COLUMN `n` int(11) AFTER `a`, MODIFY COLUMN `b` bigint(20), \
-               ADD COLUMN `d` int(11)",
+                "ALTER TABLE `app`.`t` DROP COLUMN `c`, ADD COLUMN `n` int(11) DEFAULT NULL AFTER `a`, MODIFY COLUMN `b` bigint(20) DEFAULT NULL, \
+               ADD COLUMN `d` int(11) DEFAULT NULL",
             ],
         );
         check(
             &base,
             &table("  `c` int(11),\n  `a` int(11),\n  `b` int(11)"),
-            &["ALTER TABLE `app`.`t` MODIFY COLUMN `c` int(11) FIRST"],
+            &["ALTER TABLE `app`.`t` MODIFY COLUMN `c` int(11) DEFAULT NULL FIRST"],
         );
     }
 
     #[test]
     fn keys_come_go_and_change() {
         check(
-            &table("  `a` int(11),\n  KEY `k` (`a`),\n  CONSTRAINT `f` FOREIGN KEY (`a`) REFERENCES `p` (`id`)"),
-            &table("  `a` int(11),\n  PRIMARY KEY (`a`),\n  CONSTRAINT `f` FOREIGN KEY (`a`) REFERENCES `q` (`id`)"),
+            &table(
+                "  `a` int(11) NOT NULL,\n  KEY `k` (`a`),\n  CONSTRAINT `f` FOREIGN KEY (`a`) REFERENCES `p` (`id`)",
+            ),
+            &table(
+                "  `a` int(11) NOT NULL,\n  PRIMARY KEY (`a`),\n  CONSTRAINT `f` FOREIGN KEY (`a`) REFERENCES `q` (`id`)",
+            ),
             &[
                 "ALTER TABLE `app`.`t` DROP FOREIGN KEY `f`",
                 "ALTER TABLE `app`.`t` DROP KEY `k`, ADD PRIMARY KEY (`a`), ADD CONSTRAINT `f` FOREIGN KEY (`a`) \
-                 REFERENCES `q` (`id`)",
+                 REFERENCES `q` (`id`) ON DELETE RESTRICT ON UPDATE RESTRICT",
             ],
         );
         check(
@@ -158,7 +162,7 @@ mod tests {
             &format!("{} ROW_FORMAT=COMPRESSED COMMENT='x'\n PARTITION BY HASH (`a`)", table("  `a` int(11)")),
             &format!("{} DEFAULT CHARSET=utf8mb4", table("  `a` int(11)")),
             &[
-                "ALTER TABLE `app`.`t` DEFAULT CHARSET=utf8mb4, ROW_FORMAT=DEFAULT, COMMENT=''",
+                "ALTER TABLE `app`.`t` ROW_FORMAT=DEFAULT, DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci, COMMENT=''",
                 "ALTER TABLE `app`.`t` REMOVE PARTITIONING",
             ],
         );

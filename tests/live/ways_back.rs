@@ -1,7 +1,7 @@
 //! Each way back that a plan names leads back: forward and back leave the same SHOW CREATE TABLE on a real server.
 
 use galera_schema::ddl::model::Catalog;
-use galera_schema::ddl::{ServerProfile, parse, way_back};
+use galera_schema::ddl::{ServerProfile, parse, repair_table, way_back};
 use galera_schema::sandbox::{Error, Node};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
@@ -13,7 +13,11 @@ use crate::support::{database, schema_with, shared, trial};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![trial("ways_back::lead_back", lead_back), trial("ways_back::are_taken_by_abort", are_taken_by_abort)]
+    vec![
+        trial("ways_back::lead_back", lead_back),
+        trial("ways_back::repairs_lead_both_ways", repairs_lead_both_ways),
+        trial("ways_back::are_taken_by_abort", are_taken_by_abort),
+    ]
 }
 
 const PLAIN: &str = "(id int NOT NULL AUTO_INCREMENT PRIMARY KEY, a int DEFAULT 7 COMMENT 'it''s', b varchar(20) CHARACTER SET latin1 \
@@ -222,6 +226,66 @@ async fn lead_back() -> Result<(), Error> {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    Ok(())
+}
+
+/// More differences between two nodes.
+const DRIFTS: &[&str] = &[
+    "ALTER TABLE t MODIFY id INT NOT NULL AUTO_INCREMENT AFTER u",
+    "ALTER TABLE t MODIFY c TEXT COMPRESSED, ADD w POINT NOT NULL, ADD SPATIAL KEY (w)",
+    "ALTER TABLE t ADD w BIT(3) DEFAULT b'101', ADD x DECIMAL(8,2) UNSIGNED ZEROFILL DEFAULT 1.5, ADD y CHAR(36) DEFAULT UUID()",
+    "ALTER TABLE t ADD w SET('a''b','c\\\\d') DEFAULT 'a''b', ADD x TIMESTAMP(3) NULL, ADD y INT DEFAULT (a + 1), ADD z FLOAT(7,3) DEFAULT -1",
+    "ALTER TABLE t ADD UNIQUE KEY (c), ADD w INET6, ADD x UUID, ADD y VARBINARY(9) DEFAULT 'a\\0'",
+    "ALTER TABLE t DROP KEY kb, ADD KEY ka (a); ALTER TABLE t ADD KEY kb (b(5), a DESC) COMMENT 'k'",
+    "ALTER TABLE t DROP CONSTRAINT ca, ADD CONSTRAINT cb CHECK (u > 0); ALTER TABLE t ADD CONSTRAINT ca CHECK (a > 0)",
+    "ALTER TABLE t CHANGE f F DATE",
+    "ALTER TABLE t ADD KEY ka (a), ADD KEY ke (e) USING BTREE, PACK_KEYS=0 STATS_AUTO_RECALC=0",
+    "ALTER TABLE t ENGINE=MyISAM",
+];
+
+const SWAPPED_KEYS: (&str, &[&str]) = (
+    "(id int PRIMARY KEY, a int, b int, KEY ka (a), KEY kb (b))",
+    &["ALTER TABLE t DROP KEY ka; ALTER TABLE t ADD KEY ka (a)"],
+);
+
+/// The repair of `schema verify` takes each statement back, and a second one does it again.
+async fn repairs_lead_both_ways() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    let (mut wrong, mut by_hand) = (Vec::new(), Vec::new());
+    let changes_definition =
+        |sql: &&&str| sql.contains("ALTER") && !sql.contains(" t2") && !sql.contains("AUTO_INCREMENT=");
+    for (table, statements) in BACK.iter().chain([&(PLAIN, DRIFTS), &SWAPPED_KEYS]) {
+        for sql in statements.iter().filter(changes_definition) {
+            database(&sandbox, DATABASE).await;
+            node.execute_in(
+                DATABASE,
+                &format!("create table parent (id int not null primary key); create table t {table}"),
+            )
+            .await?;
+            let before = shown(node, "t").await?;
+            node.execute_in(DATABASE, sql).await?;
+            let after = shown(node, "t").await?;
+            for (have, want) in [(&after, &before), (&before, &after)] {
+                let Some(repair) = repair_table(have, want).map(|statements| statements.join("; ")) else {
+                    by_hand.push(*sql);
+                    break;
+                };
+                let ran =
+                    node.execute_in(DATABASE, &format!("set system_versioning_alter_history = keep; {repair}")).await;
+                let now = shown(node, "t").await?;
+                if now != *want {
+                    wrong.push(format!(
+                        "{sql}: {repair}: {ran:?}\n{}",
+                        similar::TextDiff::from_lines(want, &now).unified_diff()
+                    ));
+                    break;
+                }
+            }
+        }
+    }
+    by_hand.retain(|sql| !sql.contains("AS ROW START"));
+    assert!(wrong.is_empty() && by_hand.is_empty(), "{}\nno repair: {by_hand:#?}", wrong.join("\n\n"));
     Ok(())
 }
 

@@ -29,6 +29,9 @@ pub(super) const SIMPLE_OPTIONS: &[&str] = &[
     "transactional",
 ];
 
+/// Those of them that take no DEFAULT: 0 removes them.
+pub(super) const ZERO_IS_NONE: &[&str] = &["avg_row_length", "checksum", "delay_key_write", "max_rows", "min_rows"];
+
 /// Clauses that lead from one form of a table to the one before.
 pub(super) struct Inverse<'a> {
     before: &'a Table,
@@ -235,10 +238,7 @@ impl<'a> Inverse<'a> {
         for name in SIMPLE_OPTIONS {
             let (old, new) = (a.others.get(*name), b.others.get(*name));
             if old != new {
-                // Where there is no DEFAULT, 0 is none.
-                let numbers =
-                    matches!(*name, "avg_row_length" | "checksum" | "delay_key_write" | "max_rows" | "min_rows");
-                let none = if numbers { "0" } else { "DEFAULT" };
+                let none = if ZERO_IS_NONE.contains(name) { "0" } else { "DEFAULT" };
                 clauses.push(format!("{}={}", name.to_ascii_uppercase(), old.map_or(none, String::as_str)));
             }
         }

@@ -1,6 +1,6 @@
 //! The ALTER TABLE statements that give a node's table the definition of the other nodes.
 
-use super::inverse::Inverse;
+use super::inverse::{Inverse, ZERO_IS_NONE};
 use super::render::qualified;
 use crate::ddl::ast::Body;
 use crate::ddl::model::{Catalog, HiddenDocId, Key, Settings, Table};
@@ -23,6 +23,12 @@ pub fn repair_table(have: &str, want: &str) -> Option<Vec<String>> {
         have.foreign_keys.extract_if(.., |key| want.foreign_key(&key.name).is_some_and(|wanted| wanted != key));
     let mut statements: Vec<String> =
         changed.map(|key| format!("{head} DROP FOREIGN KEY {}", quote_name(&key.name))).collect();
+    // New checks come after old ones, so those that are out of place go first as well.
+    let mut wanted = want.checks.iter().filter(|check| check.column.is_none()).peekable();
+    let misplaced = have.checks.extract_if(.., |check| {
+        check.column.is_none() && want.checks.contains(check) && wanted.next_if_eq(&&*check).is_none()
+    });
+    statements.extend(misplaced.map(|check| format!("{head} DROP CONSTRAINT {}", quote_name(&check.name))));
     let alter = |moved: &[Key]| {
         let clauses = Inverse::of(&want, &have, moved).clauses;
         let sql = format!("{head} {}", clauses.join(", "));
@@ -56,6 +62,7 @@ fn as_shown(table: &Table) -> Table {
     table.partitioning = None;
     table.hidden_doc_id = HiddenDocId::Unknown;
     table.foreign_keys.sort_by(|a, b| a.name.cmp(&b.name));
-    table.checks.sort_by_key(|check| (check.column.is_none(), check.name.clone()));
+    table.checks.sort_by_key(|check| check.column.map(|_| check.name.clone()));
+    table.options.others.retain(|name, value| value != "0" || !ZERO_IS_NONE.contains(&name.as_str()));
     table
 }
