@@ -96,7 +96,7 @@ impl Unit<'_> {
                 rest.split_at(find_word(rest, text, &["WHERE"]))
             }
             Verb::Update => {
-                let set = find_word(&all, text, &["SET"]);
+                let set = find_word(all, text, &["SET"]);
                 let rest = all.get(set..).unwrap_or_default();
                 (all.get(1..set)?, &rest[find_word(rest, text, &["WHERE"])..])
             }
@@ -106,7 +106,7 @@ impl Unit<'_> {
             }
         };
         // One in a subquery limits the rows only where the statement's own are joined with it.
-        if find_word(&all, text, &["LIMIT"]) < all.len() || tables.iter().any(|token| token.is_word(text, "LIMIT")) {
+        if find_word(all, text, &["LIMIT"]) < all.len() || tables.iter().any(|token| token.is_word(text, "LIMIT")) {
             return None;
         }
         let conditions = &conditions[..find_word(conditions, text, ENDS_CONDITIONS)];
@@ -172,8 +172,7 @@ impl Unit<'_> {
 
     /// The columns, in lower case, to which an UPDATE gives values. `None` for other statements, which may change any.
     pub fn assigned(&self) -> Option<Vec<String>> {
-        let tokens = self.tokens();
-        let set = self.assignments(&tokens)?;
+        let set = self.assignments()?;
         let name = |part: &[Token]| {
             let equal = part.iter().position(|token| token.kind == TokenKind::Punct(b'='))?;
             Some(self.ident(*part.get(equal.checked_sub(1)?)?)?.value.to_lowercase())
@@ -182,16 +181,16 @@ impl Unit<'_> {
     }
 
     /// What stands between SET and WHERE of an UPDATE.
-    fn assignments<'t>(&self, tokens: &'t [Token]) -> Option<&'t [Token]> {
+    fn assignments(&self) -> Option<&[Token]> {
         self.dml().filter(|dml| dml.verb == Verb::Update)?;
+        let tokens = self.tokens();
         let set = tokens.get(find_word(tokens, self.sql, &["SET"]) + 1..)?;
         Some(&set[..find_word(set, self.sql, &["WHERE"])])
     }
 
     /// The columns and their values, where an UPDATE gives each column one that is written out.
     pub(super) fn literals(&self) -> Option<Vec<(Ident, String)>> {
-        let tokens = self.tokens();
-        by_commas(self.assignments(&tokens)?, self.sql).map(|part| self.literal(part)).collect()
+        by_commas(self.assignments()?, self.sql).map(|part| self.literal(part)).collect()
     }
 
     /// `a = 1` or `t.a = 'x'`.
@@ -216,7 +215,7 @@ impl Unit<'_> {
         match self.dml() {
             Some(Dml { verb: Verb::Update, .. }) => {
                 let tokens = self.tokens();
-                let mut tables = self.tables_in(&tokens[..find_word(&tokens, self.sql, &["SET"])][1..]);
+                let mut tables = self.tables_in(&tokens[..find_word(tokens, self.sql, &["SET"])][1..]);
                 // In a join, only the tables whose columns are set change.
                 if tables.len() > 1
                     && let Some(change) = crate::queries::change(self.sql, self.dialect)

@@ -614,6 +614,7 @@ fn follow<'a>(
             of_new_table,
             cost: OnceCell::new(),
             tables: OnceCell::new(),
+            tokens: OnceCell::new(),
             dml: OnceCell::new(),
             moment,
         });

@@ -93,6 +93,7 @@ pub struct Unit<'a> {
     pub(super) of_new_table: bool,
     pub(super) cost: OnceCell<Option<Cost>>,
     pub(super) tables: OnceCell<Option<(Arc<Table>, Arc<Table>)>>,
+    pub(super) tokens: OnceCell<Vec<Token>>,
     pub(super) dml: OnceCell<Option<Dml>>,
     pub(super) moment: Moment,
 }
@@ -148,8 +149,8 @@ impl Unit<'_> {
     }
 
     /// The tokens that the server sees.
-    pub fn tokens(&self) -> Vec<Token> {
-        sql::tokens(self.sql, self.dialect)
+    pub fn tokens(&self) -> &[Token] {
+        self.tokens.get_or_init(|| sql::tokens(self.sql, self.dialect))
     }
 
     /// The text of a place.

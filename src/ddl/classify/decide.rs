@@ -84,7 +84,7 @@ fn follow(known: &mut Known, version: ServerVersion) {
 }
 
 fn most_expensive(rules: &[Rule<Algorithm>], applies: impl Fn(&Rule<Algorithm>) -> bool) -> Algorithm {
-    rules.iter().filter(|rule| applies(rule)).map(|rule| rule.then).max().unwrap_or(Algorithm::Instant)
+    rules.iter().fold(Algorithm::Instant, |most, rule| if rule.then > most && applies(rule) { rule.then } else { most })
 }
 
 /// What the algorithm means, as the first reason.

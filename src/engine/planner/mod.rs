@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::follow::follow;
-use super::tape::waits_for;
 use super::method::copy;
+use super::tape::waits_for;
 use super::twin;
 use crate::cluster::{ClusterError, Connector, Session, facts, quote_name};
 use crate::config::Settings;
