@@ -298,6 +298,8 @@ impl<'a> Script<'a> {
     pub fn makes_way_for_a_key(&self, unit: &Unit<'_>) -> bool {
         let Body::AlterTable(alter) = &unit.ast.body else { return false };
         alter.operations().all(|operation| matches!(operation, Operation::DropPrimaryKey { .. }))
+            // Where a unique key takes its place, this statement is the expensive one.
+            && unit.after.as_ref().is_none_or(|table| table.clustered_key().is_none())
             && self.done_after(unit, Deed::AddsPrimaryKey, &alter.table.name)
     }
 

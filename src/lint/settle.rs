@@ -203,7 +203,9 @@ pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
         match firsts.entry((finding.rule, finding.severity, finding.back, finding.instead.is_some(), plain)) {
             Entry::Occupied(first) => {
                 let (first, words) = first.get();
-                *others.entry(*first).or_insert(true) &= *words == named;
+                // "The same goes for `u`" would say that it has a column of this name.
+                let other_column = kept[*first].table != finding.table && kept[*first].column != finding.column;
+                *others.entry(*first).or_insert(true) &= *words == named && !other_column;
                 let first = &mut kept[*first];
                 first.also.extend(finding.take_places());
                 first.asks.extend(finding.asks);

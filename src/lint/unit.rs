@@ -4,14 +4,14 @@ use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::cost::{Before, Cost, tables};
+use super::cost::{Before, Cost, cost, tables};
 use super::earlier::Earlier;
 use super::inner::By;
 use super::tables::Moment;
 use super::unique::Unique;
 use crate::ddl::ast::{Ident, ObjectName, Statement};
 use crate::ddl::model::Table;
-use crate::ddl::{Refusal, ServerProfile};
+use crate::ddl::{Algorithm, Refusal, ServerProfile, parse};
 use crate::migration::Direction;
 use crate::sql::{self, Dialect, Span, Token};
 
@@ -113,6 +113,12 @@ impl Unit<'_> {
             None => tables(&self.ast, self.sql, self.known(), &self.profile),
         });
         tables.as_ref()
+    }
+
+    /// Another statement in its place, ready to be copied, if that one changes the definition only.
+    pub(super) fn instant(&self, sql: &str) -> Option<String> {
+        let cost = cost(&parse(sql, self.dialect), sql, self.known(), &self.profile)?;
+        (cost.algorithm == Algorithm::Instant && self.is_as_written()).then(|| format!("{sql};"))
     }
 
     /// A place of the statement as bytes of the file.

@@ -86,6 +86,7 @@ const SIGNS: &[(&str, &[&str])] = &[
             "comment on column ",
             "double precision[]",
             "bytea",
+            "_pkey\" primary key",
         ],
     ),
     ("SQLite", &["autoincrement", "pragma ", "without rowid", "sqlite_", "collate nocase"]),
@@ -124,6 +125,7 @@ const CERTAIN: &[&str] = &[
     "sqlite_",
     "[dbo]",
     "pg_catalog",
+    "_pkey\" primary key",
     "create alias ",
 ];
 
@@ -194,7 +196,8 @@ pub struct Signs {
 impl Signs {
     /// Reads the beginning of a text.
     pub fn of(text: &str) -> Self {
-        let text = String::from_utf8_lossy(&text.as_bytes()[..text.len().min(ENOUGH)]).to_ascii_lowercase();
+        let text =
+            without_comments(&String::from_utf8_lossy(&text.as_bytes()[..text.len().min(ENOUGH)])).to_ascii_lowercase();
         let has = |sign: &&&str| text.contains(**sign);
         let foreign = |(_, signs): &&(&str, &[&str])| {
             let mut found = signs.iter().filter(has);
@@ -213,6 +216,22 @@ impl Signs {
     pub fn system(self) -> Option<&'static str> {
         self.foreign.filter(|_| !self.ours)
     }
+}
+
+/// Drops the comments that begin a line: people and generators put names in backticks there, for any system. The system is not known yet,
+/// so no lexer can read the text.
+fn without_comments(text: &str) -> String {
+    let (mut code, mut rest) = (String::with_capacity(text.len()), text);
+    while let Some(line) = rest.split_inclusive('\n').next() {
+        let start = line.trim_ascii_start();
+        if start.starts_with("/*") && !start.starts_with("/*!") && !start.starts_with("/*M!") {
+            rest = rest.split_once("*/").map_or("", |(_, after)| after);
+            continue;
+        }
+        code.push_str(if start.starts_with("--") { "\n" } else { line });
+        rest = &rest[line.len()..];
+    }
+    code
 }
 
 /// Whether a condition such as `.mysql` or `dialect == "sqlite"` is about MariaDB and MySQL, or about another system.
@@ -322,5 +341,13 @@ mod tests {
         assert_eq!(named_for("schema-ms-sql.sql"), Some("SQL Server"));
         assert_eq!(named_for("mysql-server/V1__init.sql"), None);
         assert_eq!(named_for("items_sql/V1__init.sql"), None);
+    }
+
+    #[test]
+    fn comments_say_nothing_of_the_system() {
+        let system = |text| Signs::of(text).system();
+        assert_eq!(system("/*\n You drop `t`.\n*/\n-- `u` too\nCREATE EXTENSION x;"), Some("PostgreSQL"));
+        assert_eq!(system("-- was plpgsql\nDROP TABLE t;"), None);
+        assert!(Signs::of("/*!40101 SET NAMES latin1 */;").ours);
     }
 }

@@ -1,10 +1,10 @@
 //! ADD COLUMN .. FIRST or AFTER.
 
 use super::non_innodb_engine::is_local;
-use crate::ddl::ast::{AlterTable, ColumnPosition, Operation};
+use crate::ddl::ast::{AlterTable, ColumnDef, ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, Visibility, same_name};
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule {
     id: "column-position",
@@ -27,6 +27,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if column.auto_increment || script.definition(unit).is_some_and(is_local) {
             continue;
         }
+        // A new primary key is the larger obstacle.
+        if alter.operations().any(|operation| matches!(operation, Operation::DropPrimaryKey { .. })) {
+            continue;
+        }
         let last = unit.before.as_ref().and_then(|table| visible(table).last());
         let sure = match position {
             ColumnPosition::First => true,
@@ -44,8 +48,17 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             ColumnPosition::After(after) => format!("after {}", quoted(after)),
         };
         let start = unit.range(column.span).end;
+        let span = start..unit.range(clause.span).end.max(start);
+        if let Some((wait, sql)) = script.wait(unit).zip(instant_at_the_end(unit, alter, column)) {
+            let (column, table) = (quoted(&column.name), unit.quoted(&alter.table));
+            let text = format!(
+                "{column} goes {place}. For that {table} is rebuilt while every write of the cluster waits. {wait}"
+            );
+            sink.report(span, text).severity(wait.severity).about(Problem::Stall).help(HELP).instead(Some(sql));
+            continue;
+        }
         sink.report(
-            start..unit.range(clause.span).end.max(start),
+            span,
             format!(
                 "{} goes {place}: {if_not_last}the change cannot roll through the cluster node by node, because rows replicate by \
                  position.",
@@ -54,8 +67,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         )
         .severity(if sure { Severity::Warning } else { Severity::Info })
         .about(Problem::Roll)
-        .help("Leave FIRST or AFTER out: the column goes to the end.");
+        .help(HELP);
     }
+}
+
+const HELP: &str = "Leave FIRST or AFTER out: the column goes to the end.";
+
+/// The statement without the place of its one new column, where only the place makes it expensive.
+fn instant_at_the_end(unit: &Unit<'_>, alter: &AlterTable, column: &ColumnDef) -> Option<String> {
+    let sql = unit.sql.get(..column.span.end as usize).filter(|_| alter.clauses.len() == 1)?;
+    unit.instant(sql)
 }
 
 fn visible(table: &Table) -> impl Iterator<Item = &Column> {
@@ -84,5 +105,12 @@ mod tests {
         assert!(!says("", "ALTER TABLE t ADD b INT NULL AFTER a, ADD INDEX b (b)"), "apart they cost nothing");
         let after = "ALTER TABLE t ADD b INT AS (a + 1) STORED AFTER a";
         assert!(says("", after) && !says("", &format!("{after}, DROP c")));
+    }
+
+    #[test]
+    fn a_place_that_causes_the_rebuild_is_one_finding() {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, v INT AS (a + 1) VIRTUAL)";
+        let found = crate::lint::testing::known_finds(table, "ALTER TABLE t ADD b INT AFTER id", "column-position");
+        assert_eq!(found.instead.as_deref(), Some("ALTER TABLE t ADD b INT;"));
     }
 }

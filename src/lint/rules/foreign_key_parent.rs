@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::ddl::ast::{Body, Operation, References, ReferentialAction};
+use crate::ddl::ast::{Body, Kind, Operation, References, ReferentialAction};
 use crate::lint::{Group, Rule, Script, Severity, Sink};
 
 pub(in crate::lint) const RULE: Rule = Rule {
@@ -34,6 +34,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
             _ => continue,
         };
+        // A project has chosen its style long ago. Only a table in use gets new collisions.
+        if script.context.among_others && (unit.ast.kind == Kind::CreateTable || unit.of_new_table) {
+            continue;
+        }
         let Some(references) = references.into_iter().find(|references| {
             let itself = references.table.name.value.eq_ignore_ascii_case(&table.name.value);
             !itself && (acts(references.on_delete) || acts(references.on_update))

@@ -195,4 +195,11 @@ mod tests {
             "ALTER TABLE t MODIFY a BIGINT;\nUPDATE t SET b = 1 WHERE id = 1;\nALTER TABLE t MODIFY b BIGINT;";
         assert!(!rules(table, with_rows).contains(&"join-alters"));
     }
+
+    #[test]
+    fn a_unique_key_that_takes_the_place_of_the_primary_key_costs_a_rebuild() {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT NOT NULL UNIQUE)";
+        let found = found(table, "ALTER TABLE t DROP PRIMARY KEY;\nALTER TABLE t ADD PRIMARY KEY (a);");
+        assert!(found.iter().any(|finding| finding.span.start < 30 && finding.message.contains("waits")), "{found:#?}");
+    }
 }

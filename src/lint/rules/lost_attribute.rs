@@ -2,8 +2,6 @@
 
 use crate::ddl::ast::{ColumnDef, Ident, ObjectName, Operation};
 use crate::ddl::model::{Column, ColumnDefault, same_name};
-use crate::ddl::{Algorithm, parse};
-use crate::lint::cost::cost;
 use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule {
@@ -103,8 +101,7 @@ fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<Str
         let open = written.check.is_none() && written.references.is_none();
         sql.insert_str(written.span.end as usize, &words.collect::<Option<String>>().filter(|_| open)?);
     }
-    let cost = cost(&parse(&sql, unit.dialect), &sql, unit.known(), &unit.profile)?;
-    (cost.algorithm == Algorithm::Instant && unit.is_as_written()).then(|| format!("{sql};"))
+    unit.instant(&sql)
 }
 
 /// RENAME and CHANGE take the name away as well, but not the column.

@@ -16,14 +16,8 @@ pub(super) const RULE: Rule = Rule {
     check: Some(check),
 };
 
-/// What follows. Where there is another key, replication finds rows by it. Measured on 10.11.19.
-const fn what(other_key: bool) -> &'static str {
-    if other_key {
-        "the other nodes search the rows with the same value of another key for every row that changes, and may hold the rows in another order"
-    } else {
-        "the other nodes search the whole table for every row that changes, and may hold the rows in another order"
-    }
-}
+/// What follows. Where the table has another key, or gets one later, replication finds rows by that. Measured on 10.11.19.
+const WHAT: &str = "the other nodes may have to search the whole table for every row that changes, and may hold the rows in another order";
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -44,9 +38,7 @@ fn created(script: &Script<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mu
     if script.done_after(unit, Deed::GivesKey, &create.table.name) || names_a_version(&create.table.name.value) {
         return;
     }
-    let other_key = !create.keys.is_empty() || create.columns.iter().any(|column| column.key.is_some());
-    let what = what(other_key);
-    sink.report(unit.head(), format!("{} has no primary key: {what}.", unit.quoted(&create.table)))
+    sink.report(unit.head(), format!("{} has no primary key: {WHAT}.", unit.quoted(&create.table)))
         .about(Problem::NoKey)
         .help("Declare a PRIMARY KEY; for a table of pairs, over both columns.");
 }
@@ -80,10 +72,9 @@ fn dropped(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut 
     let wait = script.wait(unit).map_or(String::new(), |wait| {
         format!(" It is copied row by row for this while every write of the cluster waits. {wait}")
     });
-    let what = what(unit.after.as_ref().is_some_and(|after| !after.keys.is_empty()));
     sink.report(
         unit.range(clause.span),
-        format!("{unless}{} has no primary key from then on: {what}.{wait}", unit.quoted(&alter.table)),
+        format!("{unless}{} has no primary key from then on: {WHAT}.{wait}", unit.quoted(&alter.table)),
     )
     .severity(if unless.is_empty() { Severity::Error } else { Severity::Warning })
     .tells(Problem::Stall)

@@ -30,7 +30,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 if !create.temporary && !script.done_after(unit, Deed::Drops, &create.table.name) =>
             {
                 for option in create.options.iter().filter(|option| option.name == "engine") {
-                    judge(unit, &unit.quoted(&create.table), option, sink);
+                    judge(script, unit, &unit.quoted(&create.table), option, sink);
                 }
             }
             Body::AlterTable(alter) => {
@@ -38,7 +38,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                     if let Operation::Option(option) = operation
                         && option.name == "engine"
                     {
-                        judge(unit, &unit.quoted(&alter.table), option, sink);
+                        judge(script, unit, &unit.quoted(&alter.table), option, sink);
                     }
                 }
             }
@@ -89,20 +89,28 @@ pub(super) fn is_local(table: &Table) -> bool {
     LOCAL.contains(&table.options.engine.to_ascii_lowercase().as_str())
 }
 
-fn judge(unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
+fn judge(script: &Script<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
     let engine = option.value.to_ascii_lowercase();
     let span = unit.range(option.span);
     let help = "ENGINE=InnoDB";
     if LOCAL.contains(&engine.as_str()) {
-        sink.report(
+        // An ALGORITHM that the server ignores is a problem of its own.
+        let wait = script
+            .wait(unit)
+            .filter(|_| matches!(&unit.ast.body, Body::AlterTable(alter) if alter.algorithm.is_none()));
+        let which = if wait.is_some() { "This and most" } else { "Most" };
+        let draft = sink.report(
             span,
             format!(
                 "Rows of {table} do not replicate: Galera replicates InnoDB, and {} keeps them on the node where they \
-                 were written. Most later changes of the table copy it while every write of the cluster waits.",
+                 were written. {which} later changes of the table copy it while every write of the cluster waits.",
                 option.value
             ),
         )
         .help(help);
+        if wait.is_some() {
+            draft.tells(Problem::Stall);
+        }
     } else if ABSENT.contains(&engine.as_str()) {
         sink.report(
             span,
