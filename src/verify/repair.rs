@@ -152,7 +152,7 @@ mod tests {
         check(
             &table("  `a` int(11),\n  KEY `k2` (`a`),\n  KEY `k1` (`a`)"),
             &table("  `a` int(11),\n  KEY `k1` (`a`),\n  KEY `k2` (`a`)"),
-            &["ALTER TABLE `app`.`t` DROP KEY `k2`, DROP KEY `k1`, ADD KEY `k1` (`a`), ADD KEY `k2` (`a`)"],
+            &["ALTER TABLE `app`.`t` DROP KEY `k2`, DROP KEY `k1`, ADD KEY `k1` (`a`), ADD KEY `k2` (`a`), FORCE"],
         );
     }
 

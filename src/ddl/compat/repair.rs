@@ -30,7 +30,9 @@ pub fn repair_table(have: &str, want: &str) -> Option<Vec<String>> {
     });
     statements.extend(misplaced.map(|check| format!("{head} DROP CONSTRAINT {}", quote_name(&check.name))));
     let alter = |moved: &[Key]| {
-        let clauses = Inverse::of(&want, &have, moved).clauses;
+        let mut clauses = Inverse::of(&want, &have, moved).clauses;
+        // A server does nothing for keys that are dropped and added as they were (10.11.19, `ways_back::repairs_lead_both_ways`).
+        clauses.extend(moved.first().map(|_| "FORCE".to_owned()));
         let sql = format!("{head} {}", clauses.join(", "));
         let after =
             Catalog::of(have.clone(), settings.clone()).apply(&parse(&sql, settings.dialect), &sql, None).after?;
