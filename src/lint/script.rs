@@ -318,7 +318,7 @@ impl<'a> Script<'a> {
         let table = unit.ast.objects.first()?;
         let null = |name: &&Ident| self.holds_nulls(unit, table, name);
         let allows_all =
-            |key: &KeyDef| key.key_type == KeyType::Index || key.parts.iter().any(|part| null(&&part.column));
+            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&&part.column));
         let harmless = match (clause.map(|clause| &clause.operation), &unit.ast.body) {
             // In a primary key each NULL becomes 0.
             (Some(Operation::AddKey(key)), _) if key.key_type == KeyType::Primary => false,
