@@ -56,7 +56,7 @@ pub(super) fn objects(statements: &[&PlannedStatement]) -> Objects {
         wide |= statement.reaches_others;
         databases.extend(statement.table().map(|table| table.database).or_else(|| statement.database.clone()));
         databases.extend(statement.names.iter().map(|name| name.database.clone()));
-        for table in statement.names.iter().take(1).chain(&statement.tables) {
+        for table in statement.table().iter().chain(&statement.tables) {
             if !tables.contains(table) {
                 tables.push(table.clone());
             }

@@ -199,7 +199,7 @@ pub struct PlannedStatement {
     pub database: Option<String>,
     /// What its head says.
     pub kind: Kind,
-    /// `db.table`, where there is one, as it is shown. A name may hold a dot, so nothing takes this text apart.
+    /// `db.table`, where there is one, as it is shown. A name may hold a dot itself.
     pub object: Option<String>,
     /// The objects that it makes, changes or drops, of any kind; `object` is the first. A new trigger is followed by its table.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -300,9 +300,13 @@ impl PlannedStatement {
         !self.idle
     }
 
-    /// The table that it is about. A plan of an earlier version has no `names`.
+    /// The table that it is about. A plan of an earlier version has no `names`, and its roll needs the table for the gate as well.
     pub fn table(&self) -> Option<TableName> {
-        self.names.first().or(self.tables.first()).cloned()
+        self.names.first().cloned().or_else(|| {
+            let object = self.object.as_deref()?;
+            let named = self.tables.iter().find(|table| table.to_string() == object);
+            named.cloned().or_else(|| object.split_once('.').map(|(database, table)| TableName::new(database, table)))
+        })
     }
 
     /// What each clause does, in a word: `add_column`.
