@@ -194,6 +194,10 @@ async fn read_only_writes_nothing() -> Result<(), Error> {
         }
         seen
     };
+    // The table has reached every node before their writes are counted.
+    for node in sandbox.nodes() {
+        node.value("set statement wsrep_sync_wait = 1 for select count(*) from app.t").await?;
+    }
     let before = writes().await;
     let sql = "ALTER TABLE app.t ADD COLUMN n INT";
     for (arguments, code) in [
