@@ -18,6 +18,7 @@ mod class;
 mod forecast;
 mod growth;
 mod growth_page;
+mod guards;
 mod load;
 mod measure;
 mod page;
@@ -78,6 +79,9 @@ struct Args {
     /// Instead of the classes: the cluster is sampled as a run does, beside stretches without.
     #[arg(long, conflicts_with_all = ["grow", "change_rows", "plans"])]
     sampling: bool,
+    /// Instead of the classes: what the triggers of a roll cost each write.
+    #[arg(long, conflicts_with_all = ["grow", "change_rows", "plans", "sampling"])]
+    guards: bool,
     /// How often the tool is killed meanwhile.
     #[arg(long, default_value_t = 5, requires = "change_rows")]
     kills: usize,
@@ -127,6 +131,9 @@ fn main() {
         }
         growth_page::show(&args.out, &grown);
         return;
+    }
+    if args.guards {
+        return runtime.block_on(guards::run(args.nodes));
     }
     if args.plans {
         println!("{}", runtime.block_on(aside::plans(args.nodes, args.clients)));

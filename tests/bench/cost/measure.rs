@@ -125,9 +125,6 @@ pub struct Bench<'a> {
 
 /// The shortest stretch that gaps are looked for in.
 const SHORTEST: Duration = Duration::from_secs(3);
-/// The longest stretch of an idle cluster that a change is held against. The longest gap of a shorter stretch is no
-/// longer than that of a longer one, so this is to the tool's disadvantage.
-const LONGEST_IDLE: Duration = Duration::from_secs(10);
 
 impl Bench<'_> {
     /// Measures one class done one way.
@@ -151,7 +148,8 @@ impl Bench<'_> {
         let window = Window { from, to: self.workload.now() };
         tokio::time::sleep(Duration::from_millis(500)).await;
         let idle_from = self.workload.now();
-        tokio::time::sleep(window.length().min(LONGEST_IDLE)).await;
+        // The longest gap grows with the time that is watched, so both stretches have the same length.
+        tokio::time::sleep(window.length()).await;
         let idle = self.workload.figures(Window { from: idle_from, to: self.workload.now() });
         let figures = self.workload.figures(window);
         // What was set up is taken away as well where the statement itself was refused.

@@ -114,6 +114,18 @@ pub fn summary(all: &[Measured]) -> String {
             slowest.measured.class
         );
     }
+    let rolls: Vec<&Row<'_>> = rows.iter().filter(|row| row.measured.method.contains("RSU")).collect();
+    if !rolls.is_empty() {
+        let of = |figure: fn(&Row<'_>) -> f64| spread(rolls.iter().map(|row| figure(row))).median;
+        let (gap, idle) = (of(|row| row.gap.median), of(|row| row.idle.median));
+        let _ = write!(
+            text,
+            "\nMedians of the {} classes that roll: longest gap {gap:.1} ms, idle {idle:.1} ms, {:.2} times. Failed statements: {}.",
+            rolls.len(),
+            gap / idle,
+            rolls.iter().map(|row| row.failed).sum::<usize>()
+        );
+    }
     let ratio = |row: &Row<'_>| row.ratio.median;
     if let Some(worst) = done().filter(|row| row.measured.method == "RSU").max_by(|a, b| ratio(a).total_cmp(&ratio(b)))
     {
