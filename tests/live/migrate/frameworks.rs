@@ -1,5 +1,5 @@
-//! Migration frameworks with small histories of their own (the folders beside this file): through the endpoint, with clients
-//! at work on the same table, each ends as it does without.
+//! Migration frameworks with small histories of their own (the folders beside this file): through the endpoint, and as files
+//! through `schema apply`, with clients that write to the same table, each ends as it does on a single server.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,13 +8,17 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt};
-use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
+use galera_schema::ddl::ast::Class;
+use galera_schema::ddl::parse;
+use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
+use galera_schema::sql::{Dialect, ServerVersion, split};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder};
+use tempfile::NamedTempFile;
 use tokio::task::JoinHandle;
 
 use super::{config, ran, through};
-use crate::support::{Ran, database, shared};
+use crate::support::{Ran, database, program, shared};
 
 /// The rows of the table that changes; `SCHEMA_TEST_ROWS` gives another number.
 static ROWS: LazyLock<u64> = LazyLock::new(|| {
@@ -314,16 +318,34 @@ async fn client(number: u64, opts: Opts, stop: &AtomicBool, writes: &Mutex<Write
     Ok(())
 }
 
-/// What differs between a history that ran through the endpoint and one that did not.
-async fn difference(sandbox: &Sandbox, server: &Sandbox, framework: &Framework) -> Result<Option<String>, Error> {
-    let name = framework.database("through");
+/// The changes that a framework has sent to a server: those of its first migration, and of the others.
+type Recorded = [NamedTempFile; 2];
+
+/// What differs between a history on the cluster and on a single server. It runs by `schema apply` where it is given as files, and else
+/// through the endpoint.
+async fn difference(
+    sandbox: &Sandbox,
+    server: &Sandbox,
+    framework: &Framework,
+    files: Option<&Recorded>,
+) -> Result<Option<String>, Error> {
+    let name = framework.database(if files.is_some() { "applied" } else { "through" });
     database(sandbox, &name).await;
-    let options = ["--yes"];
-    // Rolls have tests of their own.
-    let config = config(sandbox, &format!("{}s", *MAX_STALL));
-    let first: Ran = ran(through(&config, &options, &framework.command(sandbox, &name, false)));
+    // Files run under the default policy. Rolls behind the endpoint have tests of their own.
+    let config = config(sandbox, &format!("{}s", if files.is_some() { 1 } else { *MAX_STALL }));
+    let command = |all: bool| {
+        let Some(files) = files else { return through(&config, &["--yes"], &framework.command(sandbox, &name, all)) };
+        let mut apply = program();
+        apply
+            .arg("--config")
+            .arg(&config)
+            .args(["apply", "--yes", "--database", &name])
+            .arg(files[usize::from(all)].path());
+        apply
+    };
+    let first: Ran = ran(command(false));
     if first.code != 0 {
-        return Ok(Some(format!("the first migration: {}", first.stderr)));
+        return Ok(Some(format!("the first migration: {}{}", first.stdout, first.stderr)));
     }
     fill(sandbox, &name).await?;
     // The other nodes apply these rows before clients come.
@@ -331,7 +353,7 @@ async fn difference(sandbox: &Sandbox, server: &Sandbox, framework: &Framework) 
         left(sandbox, number, &name).await?;
     }
     let clients = Clients::start(sandbox, &name)?;
-    let command = through(&config, &options, &framework.command(sandbox, &name, true));
+    let command = command(true);
     let all = tokio::task::spawn_blocking(move || ran(command)).await.unwrap();
     let writes = clients.stop().await;
     if all.code != 0 {
@@ -341,7 +363,7 @@ async fn difference(sandbox: &Sandbox, server: &Sandbox, framework: &Framework) 
         Ok(writes) => writes,
         Err(error) => return Ok(Some(format!("a client's statement failed: {error}\n{}", all.stderr))),
     };
-    eprintln!("    {}: longest write gap {} ms", framework.name, writes.gap.as_millis());
+    eprintln!("    {name}: longest write gap {} ms", writes.gap.as_millis());
     if writes.gap > Duration::from_secs(*MAX_STALL) {
         return Ok(Some(format!("clients waited for {:?}: {}", writes.gap, all.stderr)));
     }
@@ -364,18 +386,52 @@ async fn difference(sandbox: &Sandbox, server: &Sandbox, framework: &Framework) 
     Ok(None)
 }
 
-/// The history without `schema migrate`.
-async fn alone(sandbox: &Sandbox, framework: &Framework) -> Result<(), Error> {
+/// The history without the tool.
+async fn alone(sandbox: &Sandbox, framework: &Framework) -> Result<Recorded, Error> {
     let name = framework.database("direct");
     database(sandbox, &name).await;
-    for all in [false, true] {
+    let record = async |all| {
+        let node = &sandbox.nodes()[0];
+        let since = node.value("SELECT CAST(NOW(6) AS CHAR)").await?.unwrap();
         let command = framework.direct(sandbox, &name, all);
         tokio::task::spawn_blocking(move || ran(command)).await.unwrap().expect_code(0);
-        if !all {
-            fill(sandbox, &name).await?;
+        changes(node, &name, &since).await
+    };
+    let first = record(false).await?;
+    fill(sandbox, &name).await?;
+    let later = record(true).await?;
+    // The log has failed statements too: yoyo creates its lock table at each start, and ignores the error.
+    let later = later.iter().filter(|sql| !(sql.contains("CREATE TABLE `yoyo_lock`") && first.contains(sql)));
+    Ok([first.concat(), later.cloned().collect()].map(|text| {
+        let file = NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }))
+}
+
+/// The changes of schema and rows in the general log since a time, of the sessions that chose the database.
+async fn changes(node: &Node, database: &str, since: &str) -> Result<Vec<String>, Error> {
+    let mut conn = node.connect().await?;
+    let log = "SELECT thread_id, command_type, argument FROM mysql.general_log WHERE event_time >= ?";
+    let log: Vec<(u64, String, String)> = conn.exec(log, (since,)).await.unwrap();
+    conn.disconnect().await.unwrap();
+    let (mut sessions, mut changes) = (Vec::new(), Vec::new());
+    let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+    for (session, command, text) in log {
+        match command.as_str() {
+            "Connect" | "Init DB" if text.split(' ').any(|word| word == database) => sessions.push(session),
+            "Query" | "Execute" if sessions.contains(&session) => {
+                for statement in split(&text, &dialect).statements() {
+                    if matches!(parse(statement.text, dialect).kind.class(), Class::Ddl | Class::Dml) {
+                        // The history runs again in a database of another name.
+                        changes.push(statement.text.replace(&format!("`{database}`."), "") + ";\n");
+                    }
+                }
+            }
+            _ => {}
         }
     }
-    Ok(())
+    Ok(changes)
 }
 
 pub async fn frameworks_end_as_without_the_endpoint() -> Result<(), Error> {
@@ -390,13 +446,14 @@ pub async fn frameworks_end_as_without_the_endpoint() -> Result<(), Error> {
     installed();
     // A server of its own, where nothing else happens.
     let server = Scoped::up("direct", &Options { nodes: 1, ..Options::default() }).await?;
+    server.nodes()[0].execute("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON").await?;
     let each = futures_util::stream::iter(chosen.iter().map(|framework| alone(&server, framework)));
-    each.buffer_unordered(2).try_collect::<()>().await?;
+    let recorded: Vec<Recorded> = each.buffered(2).try_collect().await?;
     eprintln!("    without the endpoint: {:.1} s", started.elapsed().as_secs_f64());
     let mut wrong = Vec::new();
-    for framework in &chosen {
+    for (framework, files) in chosen.iter().zip(&recorded).flat_map(|(one, files)| [(one, None), (one, Some(files))]) {
         let started = Instant::now();
-        if let Some(difference) = difference(&sandbox, &server, framework).await? {
+        if let Some(difference) = difference(&sandbox, &server, framework, files).await? {
             eprintln!("{difference}");
             wrong.push(format!("== {}: {difference}", framework.name));
         }
