@@ -76,10 +76,10 @@ fn kinds_and_clauses() {
         let statement = ddl::parse(sql, dialect(record));
         *kinds.entry(statement.kind.name()).or_default() += 1;
         ddl += 1;
-        let is_opaque = statement.operations_json(sql).iter().any(|operation| operation["op"] == "opaque");
+        let is_opaque = statement.clause_summaries(sql).iter().any(|operation| operation.op == "opaque");
         if is_opaque {
             opaque += 1;
-            eprintln!("OPAQUE {} {sql}\n    {:?}", record["file"], statement.operations_json(sql));
+            eprintln!("OPAQUE {} {sql}\n    {:?}", record["file"], statement.clause_summaries(sql));
         }
         if let Some(expected) = expected_kind(sql, dialect(record))
             && expected != statement.kind.name()

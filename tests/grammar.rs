@@ -17,8 +17,8 @@ fn nothing_in_the_corpus_is_opaque() {
     let mut opaque = Vec::new();
     for sql in corpus() {
         let statement = ddl::parse(sql, Dialect::new(ServerVersion::new(11, 8, 6)));
-        let operations = statement.operations_json(sql);
-        if statement.kind.name() == "unknown" || operations.iter().any(|operation| operation["op"] == "opaque") {
+        let operations = statement.clause_summaries(sql);
+        if statement.kind.name() == "unknown" || operations.iter().any(|operation| operation.op == "opaque") {
             opaque.push(sql);
         }
     }
@@ -34,8 +34,8 @@ fn vector_is_a_name_before_it_is_a_key() {
         ("ALTER TABLE t ADD `vector` INT", "add_column", "add_column"),
     ] {
         for (version, expected) in [(ServerVersion::new(11, 6, 2), old), (ServerVersion::new(11, 7, 1), young)] {
-            let operations = ddl::parse(sql, Dialect::new(version)).operations_json(sql);
-            assert_eq!(operations[0]["op"], expected, "{sql} in {version}");
+            let operations = ddl::parse(sql, Dialect::new(version)).clause_summaries(sql);
+            assert_eq!(operations[0].op, expected, "{sql} in {version}");
         }
     }
 }
@@ -47,7 +47,7 @@ fn what_is_read_of_the_corpus() {
         let statement = ddl::parse(sql, Dialect::new(ServerVersion::new(11, 8, 6)));
         let objects: Vec<String> = statement.objects.iter().map(|object| object.qualified(None)).collect();
         lines.push_str(&format!("{sql}\n  {} {}\n", statement.kind, objects.join(", ")));
-        for operation in statement.operations_json(sql) {
+        for operation in statement.clause_summaries(sql) {
             lines.push_str(&format!("  {}\n", json!(operation)));
         }
     }

@@ -161,7 +161,7 @@ fn hold(text: &str, dialect: Dialect) {
         for span in spans(&parsed) {
             assert!(statement.text.get(span.range()).is_some(), "{span:?} is no part of {:?}", statement.text);
         }
-        parsed.operations_json(statement.text);
+        parsed.clause_summaries(statement.text);
         catalog.apply(&parsed, statement.text, statement.database.as_deref());
     }
     assert_eq!(at, text.len(), "the end is missing");
@@ -214,7 +214,7 @@ fn hostile_text_takes_linear_time() {
         }
         for statement in sql::split(&text, &dialect).statements() {
             let parsed = ddl::parse(statement.text, statement.dialect);
-            std::hint::black_box(parsed.operations_json(statement.text));
+            std::hint::black_box(parsed.clause_summaries(statement.text));
             catalog.apply(&parsed, statement.text, None);
         }
         // A debug build on a busy machine takes a second or two; a reader that is not linear takes hours.

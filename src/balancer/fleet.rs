@@ -47,7 +47,7 @@ pub struct Fleet {
     /// Labels of balancers that a person says exist no more: nothing can be put back there.
     gone: Vec<String>,
     /// Drains that were set again while another balancer could not be seen.
-    untold: Mutex<Vec<String>>,
+    unreported: Mutex<Vec<String>>,
     permit: Option<Permit>,
 }
 
@@ -62,7 +62,7 @@ pub struct FleetSaved {
 
 impl Fleet {
     pub(super) fn new(balancers: Vec<Box<dyn Balancer>>, unguarded: bool, min_serving: usize) -> Self {
-        Self { balancers, unguarded, min_serving, gone: Vec::new(), untold: Mutex::default(), permit: None }
+        Self { balancers, unguarded, min_serving, gone: Vec::new(), unreported: Mutex::default(), permit: None }
     }
 
     /// What somebody has to consent to (`--accept no-balancer`) when no balancer, or not every one, can be told to
@@ -364,12 +364,12 @@ impl Fleet {
             all.begun = all.begun.map(|sum| sum + seen.begun.unwrap_or(0));
             all.notes.extend(seen.notes.into_iter().map(|note| format!("{}: {note}", balancer.label())));
         }
-        let mut untold = self.untold.lock().unwrap_or_else(PoisonError::into_inner);
-        untold.append(&mut all.repaired);
+        let mut unreported = self.unreported.lock().unwrap_or_else(PoisonError::into_inner);
+        unreported.append(&mut all.repaired);
         if let Some(error) = unseen {
             return Err(error);
         }
-        all.repaired.append(&mut untold);
+        all.repaired.append(&mut unreported);
         Ok(all)
     }
 
@@ -545,8 +545,8 @@ impl Fleet {
 }
 
 /// What a failed return to rotation left behind. Omits what was already reported.
-fn left_in(saved: &FleetSaved, error: &Error, told: &str) -> String {
-    if error.message == told {
+fn left_in(saved: &FleetSaved, error: &Error, reported: &str) -> String {
+    if error.message == reported {
         format!("{} may be drained in {}", saved.node, error.balancer)
     } else {
         format!("{} in {error}", saved.node)

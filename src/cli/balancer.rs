@@ -120,7 +120,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 fn page(seen: &Rehearsal) -> String {
     let mut lines: Vec<String> = seen.before.iter().flat_map(view).collect();
-    lines.extend(seen.told());
+    lines.extend(seen.sentences());
     lines.join("\n")
 }
 

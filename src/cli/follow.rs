@@ -15,7 +15,7 @@ use crate::config::Settings;
 use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::report::track::{Board, Chunk};
-use crate::run::Life;
+use crate::run::{Life, RunState};
 
 /// How often the journal is read.
 const EVERY: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     let live = if quiet { None } else { Live::start(stands) };
     // A statement on all nodes holds up who waits for the last write; what is known already will do.
     let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
-    let mut told = 0;
+    let mut printed = 0;
     let (mut missed, mut same) = (0, 0);
     loop {
         match journal.standing(&open.run).await {
@@ -54,7 +54,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                     let away = standing.nodes.iter().find(|row| !standing.serves(&row.node));
                     journal.avoid(away.map(|row| row.node.clone())).await;
                     if live.is_none() && !quiet {
-                        told = tell(&mut journal, &standing, told).await;
+                        printed = tell(&mut journal, &standing, printed).await;
                     }
                     let (shown, ahead) = &mut *followed.lock().unwrap_or_else(PoisonError::into_inner);
                     if *shown != standing {
@@ -62,7 +62,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                         (*shown, same) = (standing, 0);
                     }
                 }
-                if state != "running" {
+                if state != RunState::Running {
                     break;
                 }
                 if same > SILENT {
@@ -89,18 +89,18 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     output::print(&format!(
         "Run {} ended: {}.{text}\n  Full report: schema report {0}\n",
         row.id,
-        row.state.replace('_', " ")
+        row.state.to_string().replace('_', " ")
     ))?;
     Ok(ExitCode::Done)
 }
 
 /// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
-async fn tell(journal: &mut Journal, board: &Board, told: u64) -> u64 {
+async fn tell(journal: &mut Journal, board: &Board, printed: u64) -> u64 {
     // What cannot be read now is read the next time.
-    let Ok(parts) = journal.track(&board.run, told).await else { return told };
+    let Ok(parts) = journal.track(&board.run, printed).await else { return printed };
     let chunks = parts.iter().filter_map(|(_, part)| Chunk::deserialize(part).ok());
     for note in chunks.flat_map(|chunk| chunk.notes).filter(|note| !note.text.is_empty()) {
         let _ = writeln!(anstream::stderr(), "{:7.2} s  {}", note.at - board.began, note.text);
     }
-    parts.last().map_or(told, |(number, _)| *number)
+    parts.last().map_or(printed, |(number, _)| *number)
 }

@@ -400,11 +400,11 @@ fn write(draft: &Draft, at: &At, read_only: bool) -> Result<String, Failure> {
         Some(known) if *known == text => return Ok(format!("{file} is up to date.")),
         Some(known) if !is_untouched(known) => {
             let missing = draft.missing_in(known);
-            let told = match missing.is_empty() {
+            let advice = match missing.is_empty() {
                 true => String::new(),
                 false => format!(" What was found, and does not stand in it:\n\n{missing}"),
             };
-            return Ok(format!("{file} was edited by a person and stays as it is.{told}"));
+            return Ok(format!("{file} was edited by a person and stays as it is.{advice}"));
         }
         _ => {}
     }

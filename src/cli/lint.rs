@@ -95,17 +95,17 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
     if let Some(rev) = &args.since {
         let changed = git::changed_since(rev)?;
-        let given = inputs.iter().filter(|input| input.told).count();
+        let given = inputs.iter().filter(|input| input.checked).count();
         for input in &mut inputs {
-            input.told &= input.path.is_none() || input.real_path().is_some_and(|path| changed.contains(&path));
+            input.checked &= input.path.is_none() || input.real_path().is_some_and(|path| changed.contains(&path));
         }
-        if given > 0 && !inputs.iter().any(|input| input.told) {
+        if given > 0 && !inputs.iter().any(|input| input.checked) {
             output::note(&format!("Files given: {given}; added or changed since {rev}: none."));
         }
     }
     let is_sql = |input: &&Input| migration::program(&input.key).is_none();
     context.among_others = inputs.iter().filter(is_sql).count() > 1;
-    context.beside_sql = inputs.iter().filter(is_sql).any(|input| input.told);
+    context.beside_sql = inputs.iter().filter(is_sql).any(|input| input.checked);
     let manner = Manner { context: &context, settings: &settings, fixing: args.fix, changed: args.since.is_some() };
     let Played { mut linted, left_out, fixed, kept } = play(inputs, manner)?;
     if linted.is_empty() && left_out.is_empty() && args.since.is_none() {

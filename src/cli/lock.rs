@@ -18,7 +18,7 @@ use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::engine::journal_writer::JournalWriter;
 use crate::engine::open_run;
 use crate::failure::{ExitCode, Failure};
-use crate::run::Life;
+use crate::run::{Life, RunKind, RunState};
 
 /// How long the command may take to end after it was asked to, before it is killed.
 const GRACE: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ async fn lock(args: Args, global: &Global) -> Result<i32, Failure> {
     let mut child = match spawned {
         Ok(child) => child,
         Err(error) => {
-            let _ = writer.finish("refused", &json!({ "text": error.to_string() })).await;
+            let _ = writer.finish(RunState::Refused, &json!({ "text": error.to_string() })).await;
             return Err(Failure::usage(format!("`{}` could not be started: {error}.", args.command[0].display())));
         }
     };
@@ -123,7 +123,7 @@ async fn lock(args: Args, global: &Global) -> Result<i32, Failure> {
         ))
     })?;
     let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
-    if let Err(error) = writer.finish("done", &json!({ "exit_code": code })).await {
+    if let Err(error) = writer.finish(RunState::Done, &json!({ "exit_code": code })).await {
         output::note(&format!("schema: {error}"));
     }
     Ok(code)
@@ -133,7 +133,7 @@ async fn take(connector: &Connector, settings: &Settings, args: &Args) -> Result
     let deadline = tokio::time::Instant::now() + args.wait;
     let title = args.command[0].to_string_lossy().into_owned();
     loop {
-        let new = NewRun { kind: "lock", title: title.clone(), plan: Value::Null };
+        let new = NewRun { kind: RunKind::Lock, title: title.clone(), plan: Value::Null };
         match JournalWriter::begin(connector, settings, new).await {
             Err(failure) if failure.code == ExitCode::Refused && tokio::time::Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(500)).await;

@@ -22,13 +22,13 @@ pub(super) fn print(text: &str) -> Result<(), Failure> {
     super::live::clear();
     let mut stdout = anstream::stdout().lock();
     let end = if text.ends_with('\n') { "" } else { "\n" };
-    told(write!(stdout, "{}{end}", report::page(text)).and_then(|()| stdout.flush()))
+    printed(write!(stdout, "{}{end}", report::page(text)).and_then(|()| stdout.flush()))
 }
 
 /// Prints text for a program, byte for byte.
 pub(super) fn print_exactly(text: &str) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
-    told(stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()))
+    printed(stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()))
 }
 
 /// Prose as a terminal shows it: no word is cut in two. What a program may read keeps its lines.
@@ -112,7 +112,7 @@ pub(super) fn human_only() -> clap::Arg {
     clap::Arg::new("format").long("format").value_name("FORMAT").value_parser(["human"]).help("How to print it")
 }
 
-fn told(written: std::io::Result<()>) -> Result<(), Failure> {
+fn printed(written: std::io::Result<()>) -> Result<(), Failure> {
     match written {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(Failure::unobservable(format!("The answer could not be written to standard output: {error}.")))

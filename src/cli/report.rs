@@ -11,6 +11,7 @@ use crate::engine;
 use crate::failure::{ExitCode, Failure};
 use crate::report::page::{Story, notes_of_steps, page};
 use crate::report::track::Chunk;
+use crate::run::{RunKind, RunState};
 
 /// One self-contained HTML page for a run.
 ///
@@ -65,7 +66,7 @@ pub(super) async fn story(connector: &Connector, settings: &Settings, run: Optio
         let whole = super::run_id::whole(&ids, typed)?.to_owned();
         runs.into_iter().find(|run| run.id == whole)
     } else {
-        let changes = |run: &RunRow| !matches!(run.kind.as_str(), "lock" | "calibrate");
+        let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate);
         journal.history(100).await?.into_iter().find(changes)
     };
     let Some(row) = found else {
@@ -83,11 +84,11 @@ pub(super) async fn story(connector: &Connector, settings: &Settings, run: Optio
     };
     journal.close().await;
     let RunRow { id, kind, mut state, title, plan, mut summary, holder, started, ended } = row;
-    if state == "running"
+    if state == RunState::Running
         && let Some(left) = engine::cut_off(connector, settings, &id).await?
     {
         // No process survived to record how it ended.
-        (if left.must_be_ended() { "stopped" } else { "cut_off" }).clone_into(&mut state);
+        state = if left.must_be_ended() { RunState::Stopped } else { RunState::CutOff };
         summary = serde_json::json!({ "outcome": "resumable", "text": left.what() });
     }
     let cluster = connector.cluster_name().await;

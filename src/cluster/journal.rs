@@ -6,6 +6,7 @@
 
 mod inner;
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ pub use inner::WITHIN;
 
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
+use crate::run::{RunKind, RunState};
 
 /// How often a write that lost against another transaction is tried again.
 const RETRIES: u32 = 8;
@@ -25,8 +27,6 @@ const GREETS_WITHIN: Duration = Duration::from_secs(4);
 const QUORUM_WITHIN: Duration = Duration::from_secs(30);
 /// How long a write waits for a node that has not caught up with our own last write.
 const LAGGING: Duration = Duration::from_millis(50);
-/// A run of which something is left to be done or decided, as [`RunRow::is_open`] has it.
-const OPEN: &str = "state IN ('running', 'stopped', 'unknown')";
 /// How the journal's sessions are set up. Texts are quoted for a mode without NO_BACKSLASH_ESCAPES; its tables must be
 /// made on every node, and a row that does not fit must be an error, whatever the server's globals say.
 const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_method = 'TOI', innodb_lock_wait_timeout = 5, \
@@ -37,10 +37,10 @@ const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_me
 pub struct RunRow {
     /// Its id: sortable by time.
     pub id: String,
-    /// `apply`, `upgrade`, `lock`, `migrate`.
-    pub kind: String,
-    /// `running`, `stopped`, or the word of its outcome.
-    pub state: String,
+    /// Its command.
+    pub kind: RunKind,
+    /// How far it has come.
+    pub state: RunState,
     /// One line for people.
     pub title: String,
     /// The plan, as JSON.
@@ -58,15 +58,15 @@ pub struct RunRow {
 impl RunRow {
     /// Whether something is left to be done or decided.
     pub fn is_open(&self) -> bool {
-        matches!(self.state.as_str(), "running" | "stopped" | "unknown")
+        RunState::OPEN.contains(&self.state)
     }
 }
 
 /// A run that begins.
 #[derive(Clone, Debug)]
 pub struct NewRun {
-    /// `apply`, `upgrade`, `lock`, `migrate`.
-    pub kind: &'static str,
+    /// Its command.
+    pub kind: RunKind,
     /// One line for people. No secrets.
     pub title: String,
     /// The plan. No secrets.
@@ -97,6 +97,16 @@ impl From<ClusterError> for WriteError {
     fn from(error: ClusterError) -> Self {
         Self::Cluster(error)
     }
+}
+
+/// A kind or a state as a string of SQL.
+fn word(value: impl Display) -> String {
+    quote_text(&value.to_string())
+}
+
+/// The same as a list for IN.
+fn words(values: &[impl Display]) -> String {
+    values.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
 /// The journal in the cluster, through one node at a time.
@@ -373,13 +383,14 @@ impl Journal {
                     "UPDATE {db}.lease l SET {lease} WHERE {free}; INSERT INTO {db}.run (id, kind, state, title, {column}holder, \
                      token, started) SELECT {run}, {}, 'running', {}, {plan}{who}, token, UTC_TIMESTAMP(6) FROM {db}.lease \
                      WHERE name = 'cluster' AND token = {next} AND holder = {holder}",
-                    quote_text(new.kind),
+                    word(new.kind),
                     quote_text(&new.title),
                 )
             }
             None => format!(
                 "UPDATE {db}.lease l, {db}.run r SET {lease}, r.state = 'running', r.ended = NULL, r.holder = {who}, r.token = \
-                 {next} WHERE {free} AND r.id = {run} AND r.{OPEN}"
+                 {next} WHERE {free} AND r.id = {run} AND r.state IN ({})",
+                words(&RunState::OPEN)
             ),
         };
         format!("START TRANSACTION; {change}; COMMIT; {}", LeaseRow::query(db))
@@ -493,16 +504,16 @@ impl Journal {
         )
     }
 
-    /// Ends a run and gives the lease back. `state` is the word of the outcome, or `stopped`.
+    /// Ends a run and gives the lease back.
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub async fn finish(&mut self, token: u64, run: &str, state: &str, summary: &Value) -> Result<(), WriteError> {
+    pub async fn finish(&mut self, token: u64, run: &str, state: RunState, summary: &Value) -> Result<(), WriteError> {
         let sql = format!(
             "UPDATE {db}.run SET state = {state}, summary = {summary}, ended = UTC_TIMESTAMP(6) WHERE id = {run} AND token = {token}; \
              UPDATE {db}.lease SET run = NULL, holder = NULL WHERE name = 'cluster' AND token = {token}",
             db = self.database,
-            state = quote_text(state),
+            state = word(state),
             summary = quote_text(&summary.to_string()),
             run = quote_text(run),
         );
@@ -514,9 +525,10 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn open_run(&mut self, kind: Option<&str>) -> Result<Option<RunRow>, ClusterError> {
-        let any = if kind.is_none() { "AND kind NOT IN ('lock', 'calibrate', 'migrate')" } else { "" };
-        let runs = self.runs(1, &format!("AND {OPEN} {any}"), kind).await?;
+    pub async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
+        let any =
+            if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
+        let runs = self.runs(1, &format!("AND state IN ({}) {any}", words(&RunState::OPEN)), kind).await?;
         Ok(runs.into_iter().next())
     }
 
@@ -537,8 +549,8 @@ impl Journal {
         self.runs(limit, "", None).await
     }
 
-    async fn runs(&mut self, limit: u32, filter: &str, kind: Option<&str>) -> Result<Vec<RunRow>, ClusterError> {
-        let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", quote_text(kind)));
+    async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
+        let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", word(kind)));
         let sql = format!(
             "SELECT id, kind, state, title, plan, summary, holder, started, ended FROM {}.run WHERE 1 {filter} {kind} ORDER BY \
              started DESC LIMIT {limit}",
@@ -550,8 +562,8 @@ impl Journal {
             .map(|row| {
                 Ok(RunRow {
                     id: row.get("id")?,
-                    kind: row.get("kind")?,
-                    state: row.get("state")?,
+                    kind: row.get::<String>("kind")?.as_str().into(),
+                    state: row.get::<String>("state")?.as_str().into(),
                     title: row.get("title")?,
                     plan: json(row.get("plan")?),
                     summary: json(row.get("summary")?),

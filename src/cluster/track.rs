@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::journal::Journal;
 use super::{ClusterError, quote_text};
+use crate::run::RunState;
 
 impl Journal {
     /// Makes the table where it is missing.
@@ -46,7 +47,7 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn standing(&mut self, run: &str) -> Result<(String, Option<Value>), ClusterError> {
+    pub async fn standing(&mut self, run: &str) -> Result<(RunState, Option<Value>), ClusterError> {
         let (database, run) = (self.database().to_owned(), quote_text(run));
         let state = format!("SELECT state, NULL AS body FROM {database}.run WHERE id = {run}");
         let both = format!(
@@ -56,9 +57,9 @@ impl Journal {
             Err(error) if is_missing(&error) => self.read(&state).await?,
             rows => rows?,
         };
-        let Some(row) = rows.first() else { return Ok(("unknown".to_owned(), None)) };
+        let Some(row) = rows.first() else { return Ok((RunState::Unknown, None)) };
         let body: Option<String> = row.get("body")?;
-        Ok((row.get("state")?, body.and_then(|body| serde_json::from_str(&body).ok())))
+        Ok((row.get::<String>("state")?.as_str().into(), body.and_then(|body| serde_json::from_str(&body).ok())))
     }
 
     /// The parts of a run's record after the one of that number, in order and with their numbers, which begin at 1. Empty for a run of

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn new_members_go_behind_the_old_ones() {
+    fn new_members_go_after_the_old_ones() {
         for (alter, expected) in [
             (
                 "ALTER TABLE t MODIFY e enum('a', 'new','b') NOT NULL DEFAULT 'new'",

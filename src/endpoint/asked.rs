@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_behind_prepare_and_execute_are_found() {
+    fn texts_after_prepare_and_execute_are_found() {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
         let prepare = |name: &str, text: &str| Asked::Prepare { name: name.to_owned(), text: text.to_owned() };
         for (text, expected) in [

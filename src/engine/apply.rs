@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::executor::Executor;
 use super::journal_writer::JournalWriter;
-use super::migrate::Errand;
+use super::migrate::ToolRequest;
 use super::open::refuse_open;
 use super::tape::{Recorded, Tape};
 use super::{Signals, drive};
@@ -15,7 +15,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::{Method, Plan};
 use crate::report::track::legs;
-use crate::run::{Ending, Event, EventSink, FaultKind, Machine, Outcome, RunPlan, State};
+use crate::run::{Ending, Event, EventSink, FaultKind, Machine, Outcome, RunKind, RunPlan, State};
 
 /// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
 /// nodes becomes the one in which they are best drained. Changes nothing.
@@ -67,7 +67,7 @@ pub async fn apply(
     sink: &mut dyn EventSink,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
-    apply_for(plan, connector, settings, Errand::default(), None, sink, signals).await
+    apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
 /// The same for a client. `around` is the run of the migration tool, which holds the lease.
@@ -75,20 +75,23 @@ pub(super) async fn apply_for(
     mut plan: Plan,
     connector: &Connector,
     settings: &Settings,
-    errand: Errand,
+    request: ToolRequest,
     around: Option<&mut JournalWriter>,
     sink: &mut dyn EventSink,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     let fleet = balancers(&mut plan, connector, settings).await?;
-    if let Some(client) = &errand.client {
+    if let Some(client) = &request.client {
         // What is sent to all nodes goes to the first one, and that is the client's.
         plan.nodes.sort_by_key(|node| node != client.node());
     }
     let run_plan = RunPlan::of(&plan);
     let title = plan.title();
-    let mut new =
-        NewRun { kind: "apply", title: title.clone(), plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null) };
+    let mut new = NewRun {
+        kind: RunKind::Apply,
+        title: title.clone(),
+        plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
+    };
     let tape = Tape::for_run();
     tape.begin(plan.nodes.clone(), legs(&plan), &settings.notify);
     if around.is_some() {
@@ -96,7 +99,7 @@ pub(super) async fn apply_for(
     }
     let mut sink = Recorded { tape: tape.clone(), sink };
     let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
-    executor.errand = errand;
+    executor.request = request;
     executor.adopt(match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
@@ -133,15 +136,11 @@ pub(super) async fn go(
     let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
     executor.seconds.total = executor.reporter.elapsed();
     let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
-    let Errand { takes_errors, is_half_way, .. } = executor.errand;
+    let ToolRequest { takes_errors, is_half_way, .. } = executor.request;
     if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
     }
-    let state = match ending.outcome {
-        Outcome::Resumable => "stopped",
-        other => other.word(),
-    };
     let summary = json!({
         "command": command,
         "outcome": ending.outcome,
@@ -154,7 +153,7 @@ pub(super) async fn go(
     let body = drive::body(machine.state(), &executor.roll.rotation);
     if let Some(mut writer) = executor.writer.take() {
         let written = match writer.write("end", &body).await {
-            Ok(()) => writer.finish(state, &summary).await,
+            Ok(()) => writer.finish(ending.outcome.into(), &summary).await,
             Err(error) => Err(error),
         };
         if let Err(error) = written {

@@ -16,6 +16,7 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::{Costs, Timing, Timings};
+use crate::run::{RunKind, RunState};
 
 /// Rows of the table with short rows: about 20 MB, several times as many as one sort in memory holds.
 const SHORT: u32 = 200_000;
@@ -37,13 +38,13 @@ const ENOUGH: Duration = Duration::from_secs(12);
 /// afterwards, or the message says how to drop them. What a calibration that was killed has left is dropped by the next.
 pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Costs, Failure> {
     let mut signals = Signals::listen()?;
-    if let Some((mut dead, _)) = JournalWriter::take_over(connector, settings, "calibrate").await? {
+    if let Some((mut dead, _)) = JournalWriter::take_over(connector, settings, RunKind::Calibrate).await? {
         let text = json!({ "error": "it was killed; its scratch tables are dropped by the next one" });
-        if let Err(error) = dead.finish("failed", &text).await {
+        if let Err(error) = dead.finish(RunState::Failed, &text).await {
             tracing::warn!("The calibration that was killed could not be closed in the journal. {error}");
         }
     }
-    let run = NewRun { kind: "calibrate", title: "calibration".to_owned(), plan: Value::Null };
+    let run = NewRun { kind: RunKind::Calibrate, title: "calibration".to_owned(), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, run).await?;
     let database = quote_name(&settings.journal.database);
     let mut executor: Vec<Session> = Vec::new();
@@ -56,8 +57,8 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
     let interrupted = measured.is_err();
     let dropped = drop_tables(connector, &database, executor, interrupted).await;
     let (state, summary) = match &measured {
-        Ok(timings) => ("done", json!({ "costs": timings.costs(), "timings": timings })),
-        Err(failure) => ("failed", json!({ "error": failure.to_string() })),
+        Ok(timings) => (RunState::Done, json!({ "costs": timings.costs(), "timings": timings })),
+        Err(failure) => (RunState::Failed, json!({ "error": failure.to_string() })),
     };
     if let Err(error) = writer.finish(state, &summary).await {
         return Err(Failure::unobservable(format!("What was measured could not be kept: {error}")));

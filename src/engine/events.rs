@@ -99,8 +99,8 @@ fn ended(outcome: Outcome, code: ExitCode, text: &str, sink: &mut dyn EventSink)
 }
 
 /// Listens to nothing.
-pub(super) struct Nobody;
+pub(super) struct NoSink;
 
-impl EventSink for Nobody {
+impl EventSink for NoSink {
     fn event(&mut self, _: &Stamped) {}
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::events::Reporter;
 use super::journal_writer::JournalWriter;
-use super::migrate::Errand;
+use super::migrate::ToolRequest;
 use super::nodes::Nodes;
 use super::sampler::Sampler;
 use super::tape::Tape;
@@ -29,7 +29,7 @@ pub(super) struct Executor<'a> {
     pub(super) writer: Option<JournalWriter>,
     /// Samples the cluster's health meanwhile.
     pub(super) sampler: Option<Sampler>,
-    pub(super) errand: Errand,
+    pub(super) request: ToolRequest,
     pub(super) roll: Roll,
     /// The tables of which it was said that somebody else has changed them.
     pub(super) changed: BTreeSet<TableName>,
@@ -50,7 +50,7 @@ impl<'a> Executor<'a> {
             seconds: Seconds::default(),
             writer: None,
             sampler: None,
-            errand: Errand::default(),
+            request: ToolRequest::default(),
             roll: Roll::default(),
             changed: BTreeSet::new(),
         })

@@ -86,7 +86,7 @@ impl Executor<'_> {
     }
 
     /// A node whose DDL ended while the others had no quorum stays alone for ever: it was paused when they came back. It is
-    /// told to join again, once nothing runs there and the others are a cluster.
+    /// made to join again, once nothing runs there and the others are a cluster.
     pub(super) async fn rejoin(&mut self, node: usize) {
         match self.try_rejoin(node).await {
             Ok(Some(text)) => self.hint(text),
@@ -148,7 +148,7 @@ impl Executor<'_> {
 
     /// Reports once for each statement when clients wait for it on the drained node.
     pub(super) async fn tell_who_waits(&mut self, node: usize, thread: u32) {
-        if self.roll.told == Some(thread) {
+        if self.roll.waiters_reported == Some(thread) {
             return;
         }
         let sql = format!(
@@ -163,7 +163,7 @@ impl Executor<'_> {
             return;
         }
         let (user, host): (String, String) = (row.get(1).unwrap_or_default(), row.get(2).unwrap_or_default());
-        self.roll.told = Some(thread);
+        self.roll.waiters_reported = Some(thread);
         let name = self.name(node);
         let why = match self.roll.drain_was_lost {
             true => "They came while a load balancer had lost the drain.",

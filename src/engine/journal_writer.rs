@@ -21,7 +21,7 @@ use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
-use crate::run::Outcome;
+use crate::run::{RunKind, RunState};
 
 /// How often it is looked whether something is to be kept of the run.
 const KEEP: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ enum Order {
     Finish {
         run: String,
         around: Option<String>,
-        state: String,
+        state: RunState,
         summary: Value,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
@@ -140,7 +140,7 @@ impl JournalWriter {
         let run = new_id();
         loop {
             let seen = lease_or_wait(&mut journal).await?;
-            if new.kind != "lock"
+            if new.kind != RunKind::Lock
                 && let Some(open) = journal.open_run(None).await?
             {
                 return Err(left(&mut journal, open).await?);
@@ -161,7 +161,7 @@ impl JournalWriter {
     pub async fn take_over(
         connector: &Connector,
         settings: &Settings,
-        kind: &str,
+        kind: RunKind,
     ) -> Result<Option<(Self, FoundRun)>, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         if !journal.exists().await? {
@@ -191,7 +191,7 @@ impl JournalWriter {
     ///
     /// # Errors
     /// As [`JournalWriter::begin`]: also when its process lives.
-    pub async fn look(connector: &Connector, settings: &Settings, kind: &str) -> Result<Option<FoundRun>, Failure> {
+    pub async fn look(connector: &Connector, settings: &Settings, kind: RunKind) -> Result<Option<FoundRun>, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         if !journal.exists().await? || journal.open_run(Some(kind)).await?.is_none() {
             return Ok(None);
@@ -289,13 +289,12 @@ impl JournalWriter {
         answer.await.ok().flatten()
     }
 
-    /// Ends the run and gives the lease back. `state` is `stopped` or `unknown` for a run that is to be resumed, else
-    /// the word of its outcome.
+    /// Ends the run and gives the lease back.
     ///
     /// # Errors
     /// See [`JournalError`].
-    pub async fn finish(&mut self, state: &str, summary: &Value) -> Result<(), JournalError> {
-        let (run, around, state, summary) = (self.run.clone(), self.around.clone(), state.to_owned(), summary.clone());
+    pub async fn finish(&mut self, state: RunState, summary: &Value) -> Result<(), JournalError> {
+        let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
         self.ask(|done| Order::Finish { run, around, state, summary, done }).await
     }
 
@@ -305,13 +304,13 @@ impl JournalWriter {
     /// When the journal cannot be written; the run is open then.
     pub async fn forget(mut self) -> Result<(), Failure> {
         let summary = json!({ "outcome": "forgotten", "text": "Closed by hand with `schema abort --forget`." });
-        let ended = self.finish("forgotten", &summary).await;
+        let ended = self.finish(RunState::Forgotten, &summary).await;
         ended.map_err(|error| Failure::new(ExitCode::Resumable, format!("The run could not be closed. {error}")))
     }
 
     /// Releases the lease of a run that does not go on because of this failure; the run stays open.
     pub async fn leave_open(mut self, run: &RunRow, why: impl Into<Failure>) -> Failure {
-        let state = if run.state == Outcome::Unknown.word() { Outcome::Unknown.word() } else { "stopped" };
+        let state = if run.state == RunState::Unknown { run.state } else { RunState::Stopped };
         // If that fails the lease times out by itself, and the run is open as well.
         let _ = self.finish(state, &run.summary).await;
         why.into()
@@ -393,9 +392,9 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                     let _ = done.send(journal.thread());
                     continue;
                 }
-                Some(Order::Record { run, tape: told, done }) => {
+                Some(Order::Record { run, tape: recording, done }) => {
                     match journal.create_track().await {
-                        Ok(()) => tape = Some((run, told)),
+                        Ok(()) => tape = Some((run, recording)),
                         Err(error) => tracing::info!("No record of the run is kept: {error}"),
                     }
                     let _ = done.send(());
@@ -418,14 +417,14 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 }
                 Some(Order::Finish { run, around: Some(around), state, summary, done }) => {
                     beats.reset();
-                    let outcome = journal.finish_inner(token, (&run, &around), &state, &summary).await;
+                    let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
                     if let Some((of, tape)) = tape.take() {
                         let _ = timeout(LAST_PART, tape.write(&mut journal, &of, &mut part, true)).await;
                     }
                     (outcome, Some(done))
                 }
                 Some(Order::Finish { run, around: None, state, summary, done }) => {
-                    let outcome = journal.finish(token, &run, &state, &summary).await;
+                    let outcome = journal.finish(token, &run, state, &summary).await;
                     if let Some((of, tape)) = &tape {
                         let _ = timeout(LAST_PART, tape.write(&mut journal, of, &mut part, true)).await;
                     }

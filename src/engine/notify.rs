@@ -14,7 +14,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::report::metrics::needs_person;
 use crate::report::track::Board;
-use crate::run::{Outcome, goes_on};
+use crate::run::{Outcome, RunKind};
 
 /// The longest text of a message: what is written must fit into the pipe at once.
 const TEXT: usize = 4_000;
@@ -60,7 +60,7 @@ pub(super) fn message(news: News, board: &Board, text: &str) -> Value {
     };
     let end = board.end.as_ref().filter(|_| news == News::Finished);
     let next = match end.map(|end| end.outcome.as_str()) {
-        Some("resumable" | "stopped") => Some(goes_on(&board.command)),
+        Some("resumable" | "stopped") => Some(RunKind::from(board.command.as_str()).resume_command()),
         Some("unknown") => Some("schema verify"),
         _ => None,
     };
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn the_command_gets_the_message_and_holds_nobody_up() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("told");
+        let file = folder.path().join("sent");
         let mut board = Board { run: "r1".into(), command: "apply".into(), ..Board::default() };
         board.finish("resumable", 6, "n2 is gone");
         let message = message(News::Finished, &board, "n2 is gone");
@@ -132,8 +132,8 @@ mod tests {
         while !file.exists() && begun.elapsed() < Duration::from_secs(10) {
             thread::sleep(Duration::from_millis(20));
         }
-        let told: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
-        assert_eq!((&told["event"], &told["needs_person"]), (&json!("finished"), &json!(true)));
-        assert_eq!((&told["next"], &told["exit_code"]), (&json!("schema resume"), &json!(6)));
+        let sent: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+        assert_eq!((&sent["event"], &sent["needs_person"]), (&json!("finished"), &json!(true)));
+        assert_eq!((&sent["next"], &sent["exit_code"]), (&json!("schema resume"), &json!(6)));
     }
 }

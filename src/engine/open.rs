@@ -13,7 +13,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::facts::TableName;
-use crate::run::{Life, OpenRun, Record};
+use crate::run::{Life, OpenRun, Record, RunKind, RunState};
 
 /// How often a heartbeat is looked at.
 const LOOK: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ pub async fn open_run(connector: &Connector, settings: &Settings) -> Result<Opti
 pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> Result<Option<OpenRun>, ClusterError> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut left = None;
-    if let Some(run) = journal.run(run).await?.filter(|run| run.state == "running") {
+    if let Some(run) = journal.run(run).await?.filter(|run| run.state == RunState::Running) {
         let lease = journal.lease().await?;
         let life = life(&mut journal, &run, lease).await;
         left = Some(described(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
@@ -102,8 +102,8 @@ pub(super) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
         Ok(Some(run)) => described(journal, run, Life::Alive).await.ok(),
         _ => None,
     };
-    let told = described.map(|open| open.refusal());
-    told.unwrap_or_else(|| {
+    let refusal = described.map(|open| open.refusal());
+    refusal.unwrap_or_else(|| {
         Failure::refused(format!(
             "Another run holds the cluster's lease: {}, run {id}. Nothing was changed.",
             lease.who()
@@ -136,7 +136,7 @@ async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, Le
 
 /// Whether the run's process holds the lease, as far as can be seen without waiting. A part of another run goes by its lease.
 fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
-    let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == "running");
+    let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
     let ids = [Some(run.id.as_str()), around];
     lease.run.as_deref().is_some_and(|holder| ids.contains(&Some(holder))) && !lease.is_gone()
 }
@@ -144,7 +144,7 @@ fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
 /// What has become of a run that no process is working on.
 fn at_rest(run: &RunRow) -> Life {
     // A run that ends writes so; one that still says that it runs was cut off.
-    if run.state == "running" { Life::Dead } else { Life::Stopped }
+    if run.state == RunState::Running { Life::Dead } else { Life::Stopped }
 }
 
 /// Watches the heartbeat of the run's process, where it may live.
@@ -201,22 +201,22 @@ fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
 
 /// The nodes that the run has taken out of service or was about to, by its last entry in the journal.
 fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
-    match run.kind.as_str() {
-        "apply" => {
+    match run.kind {
+        RunKind::Apply => {
             let state: Option<Record> = serde_json::from_value(body["state"].take()).ok();
             let names = run.plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let nodes = names.zip(state.into_iter().flat_map(|state| state.nodes));
             nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name.to_owned()).collect()
         }
-        "upgrade" => left_out(run, body),
-        "balancer-check" => body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
+        RunKind::Upgrade => left_out(run, body),
+        RunKind::BalancerCheck => body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
         _ => Vec::new(),
     }
 }
 
 /// What a run is called: by its statements, where it has a plan with some. Anyone who can write to the journal could call it anything.
 pub fn title_of(run: &RunRow) -> String {
-    let plan = Some(&run.plan).filter(|_| run.kind == "apply");
+    let plan = Some(&run.plan).filter(|_| run.kind == RunKind::Apply);
     plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())
         .map_or_else(|| run.title.clone(), |plan: Plan| plan.title())
 }

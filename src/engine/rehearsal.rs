@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::clients::ProcessList;
-use super::events::{Nobody, stamp};
+use super::events::{NoSink, stamp};
 use super::in_service::{give_back, may_serve};
 use super::journal_writer::JournalWriter;
 use super::open::refuse_open;
@@ -21,10 +21,8 @@ use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults_of};
 use crate::report::run::Line;
-use crate::run::{Event, Outcome, Seconds};
+use crate::run::{Event, Outcome, RunKind, RunState, Seconds};
 
-/// The kind of such a run in the journal.
-const KIND: &str = "balancer-check";
 /// How long the empty node is held: long enough for a health check or a monitor to undo a drain.
 const HOLD: Duration = Duration::from_secs(6);
 /// How often it is looked at meanwhile.
@@ -58,15 +56,15 @@ pub(crate) struct Rehearsal {
 
 impl Rehearsal {
     /// What it showed, a sentence each.
-    pub(crate) fn told(&self) -> Vec<String> {
+    pub(crate) fn sentences(&self) -> Vec<String> {
         let out = self.drain_seconds + self.empty_seconds + self.held_seconds + self.admit_seconds;
-        let mut told = vec![format!(
+        let mut sentences = vec![format!(
             "{} was out of service for {out:.1} s: drained in {:.2} s, empty after {:.1} s, held for {:.1} s; back in {:.1} s.",
             self.node, self.drain_seconds, self.empty_seconds, self.held_seconds, self.admit_seconds
         )];
-        told.extend(self.repaired.iter().cloned());
-        told.push(self.what_clients_got());
-        told
+        sentences.extend(self.repaired.iter().cloned());
+        sentences.push(self.what_clients_got());
+        sentences
     }
 
     /// No balancer counts the clients whose idle connection was closed: they learn of it at their next statement.
@@ -108,7 +106,7 @@ impl Watch {
     }
 
     fn tell(&self, event: Event) {
-        let mut sink = Recorded { tape: self.tape.clone(), sink: &mut Nobody };
+        let mut sink = Recorded { tape: self.tape.clone(), sink: &mut NoSink };
         stamp(&mut sink, &self.run, self.began, event);
     }
 
@@ -134,7 +132,7 @@ pub(crate) async fn rehearse(
 ) -> Result<Rehearsal, Failure> {
     let connector = Connector::open(settings).await?;
     // What an earlier rehearsal has left is put back below.
-    refuse_open(&connector, settings, |open| open.kind == KIND).await?;
+    refuse_open(&connector, settings, |open| open.kind == RunKind::BalancerCheck).await?;
     let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
     if let Some(text) = fleet.consent() {
         return Err(Failure::refused(format!("There is nothing to test. {text}")));
@@ -152,9 +150,12 @@ pub(crate) async fn rehearse(
     put_back_what_another_left(&mut fleet, gone, &connector, settings, tell).await?;
     every_node_serves(&connector).await?;
     let title = format!("rehearsal of a drain of {node}");
-    let mut writer =
-        JournalWriter::begin(&connector, settings, NewRun { kind: KIND, title: title.clone(), plan: Value::Null })
-            .await?;
+    let mut writer = JournalWriter::begin(
+        &connector,
+        settings,
+        NewRun { kind: RunKind::BalancerCheck, title: title.clone(), plan: Value::Null },
+    )
+    .await?;
     writer.avoid(Some(&node)).await;
     fleet.ask_before_repairs(writer.permit());
     let watch = Watch::begin(&connector, &mut writer, title).await;
@@ -165,10 +166,12 @@ pub(crate) async fn rehearse(
         Err(error) => Err(error.into()),
     };
     let (state, ending, text) = match &outcome {
-        Ok(seen) => ("done", Outcome::Done, seen.told().join(" ")),
+        Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
         // What is left is left open, so that nobody begins a run over it.
-        Err(failure) if failure.code == ExitCode::Unknown => ("stopped", Outcome::Unknown, failure.message.clone()),
-        Err(failure) => ("undone", Outcome::Undone, failure.message.clone()),
+        Err(failure) if failure.code == ExitCode::Unknown => {
+            (RunState::Stopped, Outcome::Unknown, failure.message.clone())
+        }
+        Err(failure) => (RunState::Undone, Outcome::Undone, failure.message.clone()),
     };
     watch.end(ending, text.clone()).await;
     let summary = json!({ "outcome": ending, "text": text });
@@ -294,7 +297,9 @@ async fn put_back_what_another_left(
     settings: &Settings,
     tell: &mut dyn FnMut(Line),
 ) -> Result<(), Failure> {
-    let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, KIND).await? else { return Ok(()) };
+    let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::BalancerCheck).await? else {
+        return Ok(());
+    };
     if let Some((_, _, body)) = found.last {
         let saved: FleetSaved =
             serde_json::from_value(body.get("saved").cloned().unwrap_or_default()).map_err(|error| {
@@ -308,7 +313,7 @@ async fn put_back_what_another_left(
         tell(Line::Log(text));
     }
     writer
-        .finish("undone", &json!({"outcome": "undone"}))
+        .finish(RunState::Undone, &json!({"outcome": "undone"}))
         .await
         .map_err(|error| Failure::unobservable(error.to_string()))
 }

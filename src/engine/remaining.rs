@@ -8,7 +8,7 @@ use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::{DATA_LOSS, Plan, PlannedStatement};
-use crate::run::{RunPlan, State};
+use crate::run::{RunKind, RunPlan, State};
 use crate::sql::without_secrets;
 
 /// Which way a run that stopped is to be ended.
@@ -44,8 +44,8 @@ pub async fn remaining(
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
     // One that lives, or is of another kind, is what the person has to hear first.
-    refuse_open(connector, settings, |open| open.kind == "apply").await?;
-    let Some(found) = JournalWriter::look(connector, settings, "apply").await? else { return Ok(None) };
+    refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
+    let Some(found) = JournalWriter::look(connector, settings, RunKind::Apply).await? else { return Ok(None) };
     if let Some(failure) = found.has_lost_its_steps() {
         return Err(failure);
     }

@@ -77,7 +77,7 @@ impl Executor<'_> {
     /// The threads on a node that are no clients: the run's own, and those of a tool that waits for it.
     async fn own_sessions(&mut self, name: &str) -> Vec<u64> {
         let mut ours: Vec<u64> =
-            self.errand.aside.iter().filter(|(at, _)| at == name).map(|(_, thread)| *thread).collect();
+            self.request.aside.iter().filter(|(at, _)| at == name).map(|(_, thread)| *thread).collect();
         if let Some(writer) = &mut self.writer {
             ours.extend(writer.thread().await.filter(|(at, _)| at == name).map(|(_, thread)| thread));
         }
@@ -132,7 +132,7 @@ impl Executor<'_> {
             Ok(watch) => watch,
             Err(error) if error.trouble == Trouble::Settings => {
                 self.roll.drain_was_lost = true;
-                if !std::mem::replace(&mut self.roll.settings_told, true) {
+                if !std::mem::replace(&mut self.roll.settings_reported, true) {
                     self.hint(format!("The configuration of a load balancer was changed: {error}"));
                 }
                 return;
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_balancer_advises_is_told() {
+    fn what_a_balancer_advises_is_reported() {
         let error = Error::new(Trouble::Refused, "proxy", "No.").hint("Wait.").left("n1 may be drained in proxy");
         assert_eq!(advice(error), ["Left behind: n1 may be drained in proxy", "Wait."]);
     }

@@ -47,17 +47,17 @@ impl Signals {
 pub(super) struct Stop {
     /// Whether it was asked for.
     pub(super) is_asked: Cell<bool>,
-    told: Notify,
+    wake: Notify,
 }
 
 impl Stop {
     pub(super) fn ask(&self) {
         self.is_asked.set(true);
-        self.told.notify_one();
+        self.wake.notify_one();
     }
 
     /// Ends once it is asked for.
     pub(super) async fn asked(&self) {
-        self.told.notified().await;
+        self.wake.notified().await;
     }
 }

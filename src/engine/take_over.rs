@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::apply::{go, usable};
-use super::events::Nobody;
+use super::events::NoSink;
 use super::executor::Executor;
 use super::gone::{Gone, are_away};
 use super::journal_writer::{FoundRun, JournalWriter};
@@ -20,7 +20,7 @@ use crate::config::Settings;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::Plan;
 use crate::report::track::{Board, Leg, legs};
-use crate::run::{Answer, Ending, EventSink, Goal, Machine, RunPlan, Seen, State};
+use crate::run::{Answer, Ending, EventSink, Goal, Machine, RunKind, RunPlan, Seen, State};
 
 /// Ends the run that stopped half-way, one way or the other. `None` when there is no run. `agreed` is the run that a person was asked about, where one was.
 ///
@@ -35,7 +35,7 @@ pub async fn take_over(
     sink: &mut dyn EventSink,
     signals: &mut Signals,
 ) -> Result<Option<Ending>, Failure> {
-    let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, "apply").await? else {
+    let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         // One of another kind has a command of its own.
         refuse_open(connector, settings, |_| false).await?;
         return Ok(None);
@@ -174,7 +174,7 @@ async fn leave_out(
 /// # Errors
 /// When a node is not what it should be (exit 3), or cannot be seen (exit 4).
 pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
-    let Some((writer, found)) = JournalWriter::take_over(connector, settings, "apply").await? else {
+    let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         return upgrade::forget(connector, settings).await;
     };
     let PickedUp { left, fleet, .. } = match pick_up(&found, gone, connector, settings, false).await {
@@ -184,8 +184,8 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
     let plan = left.plan;
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let names = plan.nodes.clone();
-    let mut nobody = Nobody;
-    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut nobody)?;
+    let mut sink = NoSink;
+    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
     found.run.id.clone_into(&mut executor.reporter.run);
     let copy = if state.method.copy().is_there() {
         executor.copy_left(state.pass).await.unwrap_or_else(|error| Some(error.to_string()))

@@ -210,7 +210,7 @@ impl Tape {
             }
             EventKind::RunFinished { outcome, exit_code, .. } => {
                 silent = true;
-                board.finish(outcome, *exit_code, &event.text);
+                board.finish(&outcome.to_string(), *exit_code, &event.text);
                 inner.goes_on();
                 inner.tell(News::Finished, &event.text);
             }

@@ -59,7 +59,7 @@ pub(super) async fn evaluate(
     let mut seen = BTreeSet::new();
     while let Some((text, dialect)) = texts.pop() {
         if calls_stored_function(session, &text, dialect).await? {
-            return Ok(Err("calls a function that somebody made".to_owned()));
+            return Ok(Err("calls a stored function".to_owned()));
         }
         for (home, name) in tables_read(&text, dialect, database.unwrap_or_default()) {
             if !seen.insert((home.clone(), name.clone())) {

@@ -85,17 +85,17 @@ impl Executor<'_> {
         Some(self.ended_everywhere(statement, started, outcome, true))
     }
 
-    /// The end of a statement for all nodes. `told` says whether it is reported.
+    /// The end of a statement for all nodes. `reported` says whether it is reported.
     pub(super) fn ended_everywhere(
         &mut self,
         statement: usize,
         started: Instant,
         outcome: Result<(), ClusterError>,
-        told: bool,
+        reported: bool,
     ) -> Answer {
         let seconds = started.elapsed().as_secs_f64();
         self.seconds.toi += seconds;
-        if told {
+        if reported {
             let error = outcome.as_ref().err().map(ToString::to_string);
             self.tell(Event::ToiFinished { statement, seconds, error });
         }
@@ -114,7 +114,7 @@ impl Executor<'_> {
         };
         let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
         session.close().await;
-        let (account, before) = match &self.errand.client {
+        let (account, before) = match &self.request.client {
             None => (account, String::new()),
             Some(client) => match client.identity().await? {
                 Some((account, collation)) => (Some(account), format!("; SET collation_connection = {collation}")),

@@ -23,11 +23,11 @@ pub(super) struct Roll {
     /// A load balancer has sent clients to the node that is out.
     pub(super) drain_was_lost: bool,
     /// It was said that a balancer has other settings than at the beginning.
-    pub(super) settings_told: bool,
+    pub(super) settings_reported: bool,
     /// The node out of rotation that has lost the cluster, and since when.
     pub(super) lost: Option<(usize, Instant)>,
     /// The thread of the statement for which waiting clients were reported.
-    pub(super) told: Option<u32>,
+    pub(super) waiters_reported: Option<u32>,
     /// What the rows are being asked, for the survey that comes next.
     pub(super) rows: Asked,
 }

@@ -335,14 +335,14 @@ pub fn read_queries(
     };
     let mut log = Log::new(jiff::tz::TimeZone::system());
     let mut place = Place { source: source.clone(), queries: 0, since: None };
-    let (mut bytes, mut told) = (0_u64, 0_u64);
+    let (mut bytes, mut reported) = (0_u64, 0_u64);
     let mut line = Vec::new();
     loop {
         line.clear();
         let length = lines.read_until(b'\n', &mut line).map_err(fail)?;
         bytes += length as u64;
-        if bytes - told >= STEP {
-            told = bytes;
+        if bytes - reported >= STEP {
+            reported = bytes;
             read(&source, bytes);
         }
         let text = String::from_utf8_lossy(&line);

@@ -73,7 +73,7 @@ impl Executor<'_> {
         let name = self.name(node);
         let tables: Vec<TableName> =
             self.plan.statements.iter().flat_map(|statement| statement.tables.iter().cloned()).collect();
-        let mut told = String::new();
+        let mut reported = String::new();
         loop {
             // As long as the questions take is long enough to see a pause; a longer look follows where there is one.
             let mut nodes = observe(&self.nodes.connector, Duration::ZERO, Duration::ZERO).await;
@@ -104,9 +104,9 @@ impl Executor<'_> {
                 let text = format!("Node {name} was not taken out of service: {text} {}", advice.unwrap_or_default());
                 return Answer::Failed(Fault::new(kind, text.trim_end()));
             }
-            if told != text {
+            if reported != text {
                 self.tell(Event::Waiting { text: format!("Before node {name} is taken out of service: {text}") });
-                told = text;
+                reported = text;
             }
             sleep(AGAIN).await;
         }

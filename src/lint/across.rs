@@ -1,8 +1,9 @@
 //! What several files say alike is reported in one of them, with the number of the others.
 
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+
+use foldhash::{HashMap, HashSet};
 
 use super::finding::{Elsewhere, Finding, LintedFile, Severity};
 use super::fingerprint::fingerprints;
@@ -47,7 +48,7 @@ pub fn fold_causes(files: &mut [LintedFile]) {
     let cause = |path: &str, finding: &Finding| -> Option<Cause> {
         (finding.depends && !finding.back && is_versioned(path)).then_some((finding.rule, finding.severity))
     };
-    let mut others: HashMap<Cause, Vec<Elsewhere>> = HashMap::new();
+    let mut others: HashMap<Cause, Vec<Elsewhere>> = HashMap::default();
     for file in files.iter_mut().rev() {
         let path = &file.path;
         file.findings.retain(|finding| {
@@ -79,7 +80,7 @@ fn fold_ways_back(files: &mut [LintedFile]) {
         return;
     }
     let version = |file: &LintedFile| version_of(&file.path).unwrap_or_else(|| file.path.clone());
-    let mut said: HashMap<(String, &'static str, String), (Severity, Option<u64>)> = HashMap::new();
+    let mut said: HashMap<(String, &'static str, String), (Severity, Option<u64>)> = HashMap::default();
     for file in &*files {
         let version = version(file);
         for finding in file.findings.iter().filter(|finding| !finding.back) {
@@ -110,7 +111,7 @@ const A_HABIT: usize = 3;
 /// A word of another database in file after file has run all the same: the program that sends the files changes it.
 fn replaced_on_the_way(files: &mut [LintedFile]) {
     let foreign = |finding: &Finding| finding.foreign.filter(|_| finding.severity != Severity::Warning);
-    let mut seen: HashMap<&'static str, usize> = HashMap::new();
+    let mut seen: HashMap<&'static str, usize> = HashMap::default();
     for file in &*files {
         let words: HashSet<&str> = file.findings.iter().filter_map(foreign).collect();
         words.into_iter().for_each(|word| *seen.entry(word).or_default() += 1);
@@ -152,7 +153,7 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
     let mut order: Vec<usize> = (0..files.len()).rev().collect();
     order.sort_by_key(|number| !versioned[*number]);
     // Where each matter is reported.
-    let mut said: HashMap<Matter, (usize, usize)> = HashMap::new();
+    let mut said: HashMap<Matter, (usize, usize)> = HashMap::default();
     for number in order {
         let file = &files[number];
         // What is repeated after all versions runs again.
@@ -213,7 +214,7 @@ mod tests {
     use crate::lint::{Context, Settings, lint};
 
     /// The files that have a finding of that rule, and what it says.
-    fn told(rule: &str, files: &[(&str, &str)]) -> Vec<(String, String)> {
+    fn reported(rule: &str, files: &[(&str, &str)]) -> Vec<(String, String)> {
         let mut linted: Vec<LintedFile> = files
             .iter()
             .map(|(path, text)| LintedFile {
@@ -234,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_way_back_does_not_repeat_its_way_up() {
-        let count = |files: &[(&str, &str)]| told("cluster-stall", files).len();
+        let count = |files: &[(&str, &str)]| reported("cluster-stall", files).len();
         let (up, same, other) = ("CREATE INDEX a ON t (a);", "CREATE INDEX b ON t (b);", "CREATE INDEX b ON u (b);");
         assert_eq!(count(&[("1_a.up.sql", up), ("1_a.down.sql", same)]), 1);
         assert_eq!(count(&[("1_a.up.sql", up), ("1_a.down.sql", other)]), 2);
@@ -248,59 +249,60 @@ mod tests {
     fn one_cause_is_said_in_the_last_migration() {
         let virtual_column = "ALTER TABLE t ADD COLUMN a INT AS (b ->> '$.a')";
         let files = [("V1__a.sql", virtual_column), ("V2__b.sql", "DO 0"), ("V3__c.sql", virtual_column)];
-        let found = told("version-gated-feature", &files);
+        let found = reported("version-gated-feature", &files);
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(
             found[0].0 == "V3__c.sql" && found[0].1.ends_with("Other files with the same: `V1__a.sql`."),
             "{found:?}"
         );
         let alone = [("a.sql", virtual_column), ("b.sql", virtual_column)];
-        assert_eq!(told("version-gated-feature", &alone).len(), 2);
+        assert_eq!(reported("version-gated-feature", &alone).len(), 2);
         let unknown =
             [("V1__a.sql", "ALTER TABLE t MODIFY a VARCHAR(60)"), ("V2__b.sql", "ALTER TABLE u MODIFY a VARCHAR(60)")];
-        assert_eq!(told("cluster-stall", &unknown).len(), 1);
+        assert_eq!(reported("cluster-stall", &unknown).len(), 1);
     }
 
     #[test]
     fn a_migration_that_is_repeated_is_reported_in_the_newest() {
         let (a, both) = ("CREATE INDEX a ON t (a);", "CREATE INDEX a ON t (a); CREATE INDEX b ON u (b);");
-        let found = told("cluster-stall", &[("up-1.1.sql", a), ("up-1.2.sql", both)]);
+        let found = reported("cluster-stall", &[("up-1.1.sql", a), ("up-1.2.sql", both)]);
         assert_eq!(found.len(), 1);
         assert!(found[0].0 == "up-1.2.sql" && found[0].1.ends_with("the same: `up-1.1.sql`."), "{found:?}");
         // The older one has more to say.
-        assert_eq!(told("cluster-stall", &[("up-1.1.sql", both), ("up-1.2.sql", a)]).len(), 2);
+        assert_eq!(reported("cluster-stall", &[("up-1.1.sql", both), ("up-1.2.sql", a)]).len(), 2);
     }
 
     #[test]
     fn a_dump_does_not_repeat_the_migrations() {
         let (a, b) = ("CREATE TABLE a (v INT);", "CREATE TABLE b (v INT);");
-        let found = told("missing-primary-key", &[("schema.sql", a), ("versioned/1_a.sql", a)]);
+        let found = reported("missing-primary-key", &[("schema.sql", a), ("versioned/1_a.sql", a)]);
         assert_eq!(found.len(), 1);
         assert!(
             found[0].0 == "versioned/1_a.sql" && found[0].1.ends_with("Other files with the same: `schema.sql`."),
             "{found:?}"
         );
         assert_eq!(
-            told("missing-primary-key", &[("schema.sql", &format!("{a}{b}")), ("versioned/1_a.sql", a)]).len(),
+            reported("missing-primary-key", &[("schema.sql", &format!("{a}{b}")), ("versioned/1_a.sql", a)]).len(),
             2
         );
-        assert_eq!(told("missing-primary-key", &[("schema.sql", a), ("t1.sql", a)]).len(), 2);
-        assert_eq!(told("missing-primary-key", &[("R__a.sql", a), ("V1__a.sql", a)]).len(), 2);
-        assert_eq!(told("missing-primary-key", &[("R__a.sql", a), ("schema.sql", a)]).len(), 2);
+        assert_eq!(reported("missing-primary-key", &[("schema.sql", a), ("t1.sql", a)]).len(), 2);
+        assert_eq!(reported("missing-primary-key", &[("R__a.sql", a), ("V1__a.sql", a)]).len(), 2);
+        assert_eq!(reported("missing-primary-key", &[("R__a.sql", a), ("schema.sql", a)]).len(), 2);
     }
 
     #[test]
     fn statements_that_only_begin_alike_are_not_the_same() {
-        let count = |second| told("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b"), ("V2__b.sql", second)]).len();
+        let count =
+            |second| reported("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b"), ("V2__b.sql", second)]).len();
         assert_eq!((count("UPDATE t SET a = b"), count("UPDATE t SET c = d")), (1, 2));
     }
 
     #[test]
     fn a_way_up_names_its_other_tables_and_no_line_of_the_way_back() {
-        let found = told("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b;\nUPDATE u SET a = b;")]);
+        let found = reported("unbatched-dml", &[("V1__a.sql", "UPDATE t SET a = b;\nUPDATE u SET a = b;")]);
         assert!(found[0].1.ends_with("The same goes for `u` (line 2)."), "{found:?}");
         let ways = "-- +goose Up\nCREATE INDEX a ON t (a);\n-- +goose Down\nCREATE INDEX b ON t (b);";
-        let found = told("cluster-stall", &[("1_a.sql", ways)]);
+        let found = reported("cluster-stall", &[("1_a.sql", ways)]);
         assert!(found.len() == 1 && !found[0].1.contains("line 4"), "{found:?}");
     }
 }

@@ -5,9 +5,10 @@
 //! makes of it. What is expensive there is expensive everywhere; what is cheap there may be expensive elsewhere, and is not
 //! accused.
 
-use std::collections::HashSet;
 use std::fmt::Write;
 use std::sync::Arc;
+
+use foldhash::HashSet;
 
 use super::earlier::Earlier;
 use crate::ddl::ast::{AlterTable, Body, Clause, ColumnPosition, Ident, KeyType, Operation, Statement};
@@ -25,7 +26,7 @@ pub struct Cost {
     pub moves: Moves,
     /// Why, most important first.
     pub reasons: Vec<Reason>,
-    /// The table is known; otherwise the truth may be more expensive, never cheaper.
+    /// The table is known; otherwise the statement may be more expensive, never cheaper.
     pub known: bool,
     /// The server refuses the ALGORITHM or the LOCK that is written, and does nothing.
     pub refused: bool,
@@ -41,9 +42,9 @@ impl Cost {
 
     /// Why it is as expensive as it is, as sentences; empty where no more is known than that it is.
     pub fn why(&self) -> String {
-        let mut told = self.reasons.iter().skip(1).filter(|reason| reason.code != "missing-fact");
+        let mut causes = self.reasons.iter().skip(1).filter(|reason| reason.code != "missing-fact");
         // What keeps a column from being added instantly says more than that.
-        let cause = told.clone().find(|reason| reason.code != "instant-blocked").or_else(|| told.next());
+        let cause = causes.clone().find(|reason| reason.code != "instant-blocked").or_else(|| causes.next());
         cause.map_or(String::new(), |reason| format!(" {}", reason.text))
     }
 }

@@ -1,7 +1,7 @@
 //! What the statements of a file do to names, so that a rule can ask what comes before or after a statement without
 //! reading the file again.
 
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashSet};
 
 use super::tables::Moment;
 use crate::ddl::ast::{
@@ -56,7 +56,7 @@ pub(super) struct Deeds {
 impl Deeds {
     /// The deeds of a file that comes right after others of the same migration.
     pub(super) fn in_piece(nulls: &HashSet<String>, filled: &HashSet<String>) -> Self {
-        Self { places: HashMap::new(), nulls: nulls.clone(), filled: filled.clone() }
+        Self { places: HashMap::default(), nulls: nulls.clone(), filled: filled.clone() }
     }
 
     /// The columns that hold NULL in every row after the way up, unless rows were written. In lower case, see [`column`].

@@ -48,12 +48,12 @@ impl Unit<'_> {
         }
         let table = ObjectName { database, name };
         let several = *verb == Verb::Delete && next.is_some_and(|next| next.is_word(self.sql, "FROM"));
-        let table = if several { self.behind_alias(table, rest) } else { table };
+        let table = if several { self.aliased(table, rest) } else { table };
         Some(Dml { verb: *verb, table, next })
     }
 
     /// The table that `DELETE a FROM users AS a ..` calls `a`.
-    fn behind_alias(&self, alias: ObjectName, rest: impl Iterator<Item = Token>) -> ObjectName {
+    fn aliased(&self, alias: ObjectName, rest: impl Iterator<Item = Token>) -> ObjectName {
         let names: Vec<Ident> =
             rest.filter(|token| !token.is_word(self.sql, "AS")).map_while(|token| self.ident(token)).take(2).collect();
         match <[Ident; 2]>::try_from(names) {
@@ -327,7 +327,8 @@ impl Dml {
     /// done when it is missing.
     pub fn keeps_version(&self, unit: &Unit<'_>) -> bool {
         let table = &self.table.name.value;
-        let short = unit.sql.len() < 200 && !unit.sql.to_lowercase().contains("select");
+        let lower = table.to_lowercase();
+        let short = || unit.sql.len() < 200 && !unit.sql.to_ascii_lowercase().contains("select");
         let sets_version = || match self.verb {
             Verb::Insert => true,
             Verb::Update => {
@@ -336,21 +337,23 @@ impl Dml {
             Verb::Delete => false,
         };
         // `UPDATE jiveVersion SET majorVersion = 2`: a short statement about a table that is called after the application.
-        if short && last_word(table) == "version" && sets_version()
+        if lower.contains("version") && last_word(table) == "version" && short() && sets_version()
             || names_a_version(table)
-            || VERSION_TABLES.iter().any(|name| table.to_lowercase().contains(name))
+            || VERSION_TABLES.iter().any(|name| lower.contains(name))
         {
             return true;
         }
         // `UPDATE settings SET value = '15' WHERE name = 'schema-patch-level'`; a long statement is none.
         unit.sql.len() < 500
+            && hints_at_a_version(unit.sql)
             && unit.tokens().iter().any(|token| {
                 matches!(token.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::String) && {
                     let text = unquote(token.text(unit.sql), token.kind, unit.dialect);
                     // A column that is called `version` may hold the version of anything.
                     let column = || token.kind != TokenKind::String && is_version(&text.to_lowercase());
                     // `WHERE name = 'roundcube-version'`
-                    names_a_version(&text) && !column() || short && text.contains('-') && last_word(&text) == "version"
+                    names_a_version(&text) && !column()
+                        || text.contains('-') && last_word(&text) == "version" && short()
                 }
             })
     }
@@ -370,10 +373,7 @@ const VERSION_TABLES: &[&str] =
 
 /// `schema_version`, `goose_db_version`, `dbVersion`, `schema-patch-level`.
 pub(super) fn names_a_version(name: &str) -> bool {
-    // Hardly a name has one of them, and every word of a statement may be asked about.
-    let holds =
-        |word: &&str| name.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()));
-    if name.len() > 40 || !["version", "revision", "history", "patch"].iter().any(holds) {
+    if name.len() > 40 || !hints_at_a_version(name) {
         return false;
     }
     // Words end at a sign, and where a capital letter follows a small one.
@@ -390,6 +390,12 @@ pub(super) fn names_a_version(name: &str) -> bool {
     has(&["dbversion", "schemaversion"])
         || has(&["schema", "database", "db", "flyway"]) && has(&["version", "versions", "revision", "history", "patch"])
         || is_version(spaced.trim())
+}
+
+/// Hardly a text has one of these words, and that is quick to see.
+fn hints_at_a_version(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    ["version", "revision", "history", "patch"].iter().any(|word| text.contains(word))
 }
 
 fn is_version(word: &str) -> bool {

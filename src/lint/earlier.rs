@@ -1,8 +1,10 @@
 //! Columns of tables that no file makes: what the files before made of them.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use foldhash::HashMap;
+
+use super::inner::By;
 use crate::ddl::ast::{AlterTable, Body, ColumnDef, ObjectName, Operation, Statement};
 use crate::sql::Span;
 
@@ -29,30 +31,30 @@ impl Written {
 }
 
 impl Columns {
-    /// Follows a statement, and returns the old state of the columns that it redefines. Whether it is `certain` to run decides
-    /// what is known after it.
+    /// Follows a statement, and returns the old state of the columns that it redefines. What is known after it depends on
+    /// how it comes to run; `None` where its text is not what the server gets.
     pub(super) fn follow(
         &mut self,
         statement: &Statement,
         text: &str,
         database: Option<&str>,
-        certain: bool,
+        by: Option<By>,
     ) -> Earlier {
         match &statement.body {
-            Body::AlterTable(alter) => self.alter(alter, text, database, certain),
+            Body::AlterTable(alter) => self.alter(alter, text, database, by),
             Body::RenameTable { renames, .. } => {
                 for rename in renames {
                     self.rename(&place(&rename.from, database), place(&rename.to, database));
                 }
-                Earlier::new()
+                Earlier::default()
             }
             Body::Drop(drop) => {
                 for name in &drop.names {
                     self.0.remove(&place(name, database));
                 }
-                Earlier::new()
+                Earlier::default()
             }
-            _ => Earlier::new(),
+            _ => Earlier::default(),
         }
     }
 
@@ -62,8 +64,8 @@ impl Columns {
         }
     }
 
-    fn alter(&mut self, alter: &AlterTable, text: &str, database: Option<&str>, certain: bool) -> Earlier {
-        let mut earlier = Earlier::new();
+    fn alter(&mut self, alter: &AlterTable, text: &str, database: Option<&str>, by: Option<By>) -> Earlier {
+        let mut earlier = Earlier::default();
         let table = place(&alter.table, database);
         let columns = self.0.entry(table.clone()).or_default();
         for operation in alter.operations() {
@@ -91,8 +93,12 @@ impl Columns {
             {
                 earlier.insert(name, was.definition);
             }
-            if let Some(column) = new.filter(|column| certain && is_plain(column)) {
-                columns.insert(column.name.value.to_lowercase(), Written::read(column, text));
+            let Some(column) = new.filter(|column| is_plain(column)) else { continue };
+            let name = column.name.value.to_lowercase();
+            // The condition around an ADD COLUMN asks whether the column is there, as IF NOT EXISTS does. That around a MODIFY may
+            // ask anything.
+            if by == Some(By::Itself) || by.is_some() && old.is_none() && !columns.contains_key(&name) {
+                columns.insert(name, Written::read(column, text));
             }
         }
         let renamed = alter.operations().find_map(|operation| match operation {

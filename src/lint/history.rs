@@ -1,7 +1,8 @@
 //! The tables as the files before leave them: each file is judged on those.
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+
+use foldhash::{HashMap, HashSet};
 
 use super::context::Context;
 use super::earlier::{Columns, Earlier};
@@ -79,14 +80,14 @@ impl History {
             catalog: schema.unwrap_or_else(|| Catalog::new(context.settings())),
             columns: Columns::default(),
             unique: UniqueKeys::default(),
-            doubted: HashSet::new(),
+            doubted: HashSet::default(),
             any_doubted: false,
-            heard: HashMap::new(),
+            heard: HashMap::default(),
             blocks_instant: false,
             piece: Piece::default(),
             listed: Listed::default(),
             keyless: Keyless::default(),
-            reported: HashSet::new(),
+            reported: HashSet::default(),
             silent: false,
             slips: (false, false),
             past: false,
@@ -167,9 +168,9 @@ impl History {
         if followed.applied.before.is_some() || !followed.applied.problems.is_empty() {
             return followed;
         }
-        let certain = judged && statement.by == By::Itself;
-        let unique = self.unique.follow(ast, default, certain);
-        Followed { earlier: self.columns.follow(ast, statement.text, default, certain), unique, ..followed }
+        let by = judged.then_some(statement.by);
+        let unique = self.unique.follow(ast, default, by == Some(By::Itself));
+        Followed { earlier: self.columns.follow(ast, statement.text, default, by), unique, ..followed }
     }
 
     fn on_tables(
@@ -509,6 +510,17 @@ mod tests {
             assert!(says(&[key, other]), "{other}");
         }
         assert!(says(&[key, "DROP INDEX k ON t", "CREATE UNIQUE INDEX k ON t (a, b)"]), "nothing forbade it meanwhile");
+    }
+
+    #[test]
+    fn a_column_that_was_added_under_a_condition_is_known() {
+        let after = |clause: &str| {
+            let guarded =
+                format!("SET @s = IF(@there, 'DO 0', 'ALTER TABLE t {clause}'); PREPARE s FROM @s; EXECUTE s");
+            last(&[&guarded, "ALTER TABLE t MODIFY a BIGINT"], true).remove(0).message
+        };
+        assert!(after("ADD a INT").contains("is copied"));
+        assert!(after("MODIFY a INT").contains("may be copied"));
     }
 
     #[test]

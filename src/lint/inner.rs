@@ -5,10 +5,11 @@
 //! because any may come. A value that only the server knows is written as the name that it has in the file.
 
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+
+use foldhash::{HashMap, HashSet};
 
 use super::tokens::{by_commas, closing, find_word};
 use crate::sql::{Dialect, Lexer, Span, Statement, Token, TokenKind, body, tokens, unquote};

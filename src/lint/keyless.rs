@@ -1,6 +1,6 @@
 //! Tables that were made without a primary key, and what later migrations have done about it.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use super::finding::{Finding, Problem};
 use super::unit::Unit;

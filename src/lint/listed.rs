@@ -1,6 +1,6 @@
 //! Tables that the files of a history fill only with rows which they write out, such as roles and countries: few, as a rule.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use super::inner::Runs;
 use super::unit::{Unit, Verb};
@@ -33,17 +33,20 @@ impl Listed {
         }
     }
 
-    /// Those of the tables that these statements name before they write rows out.
-    pub(super) fn of(&self, statements: &[(Statement, Runs<'_>)]) -> HashSet<String> {
-        if self.tables.is_empty() {
-            return HashSet::new();
-        }
-        let changes = statements.iter().filter(|(ast, _)| ast.kind == Kind::Dml);
-        let names = changes.flat_map(|(_, Runs { text, dialect, .. })| {
-            let tokens = Lexer::new(text, *dialect).take_while(|token| !token.is_word(text, "VALUES"));
-            let names = tokens.filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted));
-            names.map(|name| unquote(name.text(text), name.kind, *dialect).to_lowercase())
-        });
-        names.filter(|name| self.tables.contains(name)).collect()
+    /// Those of the names that are such tables.
+    pub(super) fn among(&self, mut names: HashSet<String>) -> HashSet<String> {
+        names.retain(|name| self.tables.contains(name));
+        names
     }
+}
+
+/// What changes of rows name before they write rows out, in lower case.
+pub(super) fn names(statements: &[(Statement, Runs<'_>)]) -> HashSet<String> {
+    let changes = statements.iter().filter(|(ast, _)| ast.kind == Kind::Dml);
+    let names = changes.flat_map(|(_, Runs { text, dialect, .. })| {
+        let tokens = Lexer::new(text, *dialect).take_while(|token| !token.is_word(text, "VALUES"));
+        let names = tokens.filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted));
+        names.map(|name| unquote(name.text(text), name.kind, *dialect).to_lowercase())
+    });
+    names.collect()
 }

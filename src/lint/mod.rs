@@ -36,8 +36,9 @@ mod unique;
 mod unit;
 mod wait;
 
-use std::collections::HashSet;
 use std::ops::Range;
+
+use foldhash::HashSet;
 
 pub use across::{drop_needless, fold_causes, fold_repeated, name_others};
 pub use ask::Question;
@@ -247,7 +248,7 @@ fn drop_ignored<'i>(
         .filter_map(|(ignore, target)| Some((ignore, (*target)?)))
         .flat_map(|(ignore, target)| ignore.rules.iter().map(move |rule| (target, rule.as_str())))
         .collect();
-    let mut found = HashSet::new();
+    let mut found = HashSet::default();
     findings.retain(|finding| {
         // A comment before a procedure applies to its whole body.
         let places = [script.unit_at(finding.span.start), script.own_at(finding.span.start)];

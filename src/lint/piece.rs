@@ -1,7 +1,7 @@
 //! Files that a generator has cut from one migration. They run right after each other, so what one of them makes is still new for the
 //! next.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use super::deeds::Deeds;
 use super::unit::Unit;
@@ -43,7 +43,7 @@ impl Piece {
         if self.shares.is_empty() {
             return;
         }
-        let mut written = HashSet::new();
+        let mut written = HashSet::default();
         for unit in units.iter().filter(|unit| unit.direction == Direction::Up && unit.ast.kind.class() == Class::Dml) {
             // A procedure may write into any table.
             if unit.dml().is_none() {

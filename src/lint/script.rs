@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
+
+use foldhash::{HashMap, HashSet};
 
 use super::ask::{Question, ask};
 use super::context::Context;
@@ -15,6 +16,7 @@ use super::earlier::names_charset;
 use super::finding::Edit;
 use super::history::{Course, Followed, History};
 use super::inner::{By, Runs, Texts, with_inner};
+use super::listed;
 use super::stats::TableSize;
 use super::tables::{Moment, Tables};
 use super::unit::{Unit, Verb};
@@ -90,14 +92,14 @@ impl<'a> Script<'a> {
         let mut parts = (Vec::new(), Tables::default(), Deeds::default());
         // Others may wait for their turn, so nothing is done in it that can be done before or after it.
         let (mut may_block_instant, mut is_first) = (true, true);
-        let mut listed = HashSet::new();
+        let mut listed = listed::names(&statements);
         let writes = |tag: &Range<usize>| migration.direction(tag.start) == Direction::Up;
         turn(&mut |history| {
             // A template's output is unknown.
             if migration.unread().iter().any(writes) {
                 history.doubt_all();
             }
-            listed = history.listed.of(&statements);
+            listed = history.listed.among(std::mem::take(&mut listed));
             is_first = history.is_empty();
             let mut course = Course::new(migration.path, context, history);
             parts = follow(migration, context, std::mem::take(&mut statements), &mut course);
@@ -180,7 +182,7 @@ impl<'a> Script<'a> {
 
     fn rows(&self) -> &HashMap<String, Vec<RowChange>> {
         self.rows.get_or_init(|| {
-            let mut rows: HashMap<String, Vec<RowChange>> = HashMap::new();
+            let mut rows: HashMap<String, Vec<RowChange>> = HashMap::default();
             for unit in &self.units {
                 let truncates = unit.ast.kind == Kind::TruncateTable;
                 let tables = if truncates { unit.ast.objects.clone() } else { unit.written() };

@@ -6,10 +6,12 @@
 //!
 //! What is the same in several places is reported at the first one.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+
+use foldhash::{HashMap, HashSet};
 
 use super::ask::advice;
 use super::finding::{Finding, Place, Problem, Severity};
@@ -29,8 +31,8 @@ pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
         let number = RULES.iter().position(|rule| rule.id == finding.rule);
         (finding.severity, finding.instead.is_some(), Reverse(number))
     };
-    let mut best: HashMap<Matter, usize> = HashMap::new();
-    let mut beside: HashMap<Matter, Vec<&'static str>> = HashMap::new();
+    let mut best: HashMap<Matter, usize> = HashMap::default();
+    let mut beside: HashMap<Matter, Vec<&'static str>> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
         let Some(matter) = matter(script, finding, finding.about) else { continue };
         let chosen = best.entry(matter).or_insert(index);
@@ -54,10 +56,10 @@ pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
 
 /// Drops findings whose problem another finding also reports. That finding inherits the severity.
 pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
-    let mut told: HashMap<Matter, usize> = HashMap::new();
+    let mut mentions: HashMap<Matter, usize> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
         if let Some(matter) = matter(script, finding, finding.tells) {
-            let teller = told.entry(matter).or_insert(index);
+            let teller = mentions.entry(matter).or_insert(index);
             if finding.instead.is_some() && findings[*teller].instead.is_none() {
                 *teller = index;
             }
@@ -66,7 +68,7 @@ pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
     let mut needless = vec![false; findings.len()];
     for index in 0..findings.len() {
         let finding = &findings[index];
-        let teller = matter(script, finding, finding.about).and_then(|matter| told.get(&matter).copied());
+        let teller = matter(script, finding, finding.about).and_then(|matter| mentions.get(&matter).copied());
         // What to write instead is worth a finding of its own.
         let Some(teller) = teller.filter(|teller| finding.instead.is_none() || findings[*teller].instead.is_some())
         else {
@@ -98,8 +100,8 @@ pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
 
 /// Merges findings that say the same about several columns of a statement into the first, which names the others.
 pub(super) fn gather(script: &Script<'_>, findings: &mut Vec<Finding>) {
-    let mut firsts: HashMap<(usize, &'static str, Severity), usize> = HashMap::new();
-    let mut others: HashMap<usize, Vec<String>> = HashMap::new();
+    let mut firsts: HashMap<(usize, &'static str, Severity), usize> = HashMap::default();
+    let mut others: HashMap<usize, Vec<String>> = HashMap::default();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     for mut finding in findings.drain(..) {
         let unit = script.unit_at(finding.span.start);
@@ -137,16 +139,17 @@ const OTHER_COLUMNS: &str = " The same goes for ";
 const NAMED: usize = 12;
 
 /// A message without the names in it, and without what else is particular to one place: lists of columns, and numbers.
-fn alike(message: &str) -> (String, String) {
+fn alike(message: &str) -> (String, Vec<u8>) {
     let message = message.split(OTHER_COLUMNS).next().unwrap_or_default();
-    let named: String = message.split('`').step_by(2).collect::<Vec<_>>().join("`");
+    let named = message.split('`').step_by(2).collect::<Vec<_>>().join("`");
     let lists = named.split('(').enumerate();
-    let plain: String = lists
+    let outside: String = lists
         .map(|(at, part)| if at == 0 { part } else { part.split_once(')').map_or("", |(_, rest)| rest) })
         .collect();
     // `MDEV-33850` is a name, `10,000` a number.
-    let number = |word: &&str| !word.chars().all(|char| char.is_ascii_digit() || char == ',');
-    let plain = plain.split(' ').filter(number).collect::<Vec<_>>().join(" ");
+    let is_word = |word: &&[u8]| !word.iter().all(|byte| byte.is_ascii_digit() || *byte == b',');
+    let mut plain = Vec::with_capacity(outside.len());
+    outside.as_bytes().split(|byte| *byte == b' ').filter(is_word).for_each(|word| plain.extend_from_slice(word));
     (named, plain)
 }
 
@@ -158,7 +161,7 @@ const LIKEWISE: &str = "-- the others in the same way";
 /// Among findings which only say that writes wait for a table, the one with the longest wait gets the places of the others. Returns which
 /// ones are needless then. `same` records that they differ in more than names.
 fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -> HashSet<usize> {
-    let mut longest: HashMap<_, usize> = HashMap::new();
+    let mut longest: HashMap<_, usize> = HashMap::default();
     let mut all = Vec::new();
     for (index, finding) in findings.iter().enumerate() {
         let of_one_table = finding.also.iter().all(|place| place.table == finding.table);
@@ -172,7 +175,7 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
         }
         all.push((index, key));
     }
-    let mut needless = HashSet::new();
+    let mut needless = HashSet::default();
     for (index, key) in all {
         if let Some(chosen) = longest.get(&key).filter(|chosen| **chosen != index) {
             let others = findings[index].take_places();
@@ -190,11 +193,11 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
 /// Merges findings that say the same about several places, columns or tables into the first, which names the others. It has the
 /// questions and the rewrites of all.
 pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
-    let mut firsts: HashMap<_, (usize, String)> = HashMap::new();
+    let mut firsts: HashMap<_, (usize, String)> = HashMap::default();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     // Whether only names differ in the others.
-    let mut others: HashMap<usize, bool> = HashMap::new();
-    let mut counts: HashMap<&str, usize> = HashMap::new();
+    let mut others: HashMap<usize, bool> = HashMap::default();
+    let mut counts: HashMap<&str, usize> = HashMap::default();
     findings.iter().for_each(|finding| *counts.entry(finding.rule).or_default() += 1);
     for mut finding in findings.drain(..) {
         let (named, plain) =
@@ -225,7 +228,7 @@ pub(super) fn fold(text: &str, findings: &mut Vec<Finding>) {
         }
     }
     let needless = once_for_a_table(&mut kept, &mut others);
-    let lines = LineIndex::new(text);
+    let lines = LazyCell::new(|| LineIndex::new(text));
     for (first, same) in others {
         name_others(&mut kept[first], same, &|span| lines.line(span.start));
     }
@@ -250,7 +253,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
         places.dedup();
     } else {
         let mut tables: Vec<(&Option<String>, Vec<String>)> = Vec::new();
-        let mut known = HashMap::new();
+        let mut known = HashMap::default();
         for Place { span, table, .. } in &finding.also {
             let at = *known.entry(table).or_insert(tables.len());
             if at == tables.len() {

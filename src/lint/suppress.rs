@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn belongs_to_the_statement_around_before_on_its_line_or_behind() {
+    fn belongs_to_the_statement_around_before_on_its_line_or_after() {
         let text = "aaa; -- x\n-- y\nbbb\n-- z\nbbb;\n-- end";
         let statements = [0..3, 15..27];
         for (needle, target) in [("-- x", Some(0)), ("-- y", Some(1)), ("-- z", Some(1)), ("-- end", None)] {

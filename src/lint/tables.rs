@@ -1,7 +1,7 @@
 //! Which tables a file makes itself, statement by statement: what happens to them before anybody uses them hurts
 //! nobody.
 
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashSet};
 
 use crate::ddl::ast::{Body, Kind, ObjectName, Statement};
 use crate::migration::Direction;
@@ -36,15 +36,18 @@ pub(super) struct Tables {
 impl Tables {
     /// The tables of a file that comes right after others of the same migration.
     pub(super) fn after(just_made: &HashSet<String>) -> Self {
-        Self { entries: HashMap::new(), just_made: just_made.clone() }
+        Self { entries: HashMap::default(), just_made: just_made.clone() }
     }
 
     /// Whether the file itself created the table before this moment.
     pub(super) fn is_new(&self, table: &ObjectName, default: Option<&str>, moment: Moment) -> bool {
-        let database = table.database_or(default).map(str::to_lowercase);
+        if self.entries.is_empty() && self.just_made.is_empty() {
+            return false;
+        }
         let name = table.name.value.to_lowercase();
         let just_made = moment.direction == Direction::Up && self.just_made.contains(&name);
         let Some(entries) = self.entries.get(&(moment.direction, name)) else { return just_made };
+        let database = table.database_or(default).map(str::to_lowercase);
         let before = entries.partition_point(|entry| entry.statement < moment.statement);
         let meant = |entry: &&Entry| match (&entry.database, &database) {
             (Some(a), Some(b)) => a == b,

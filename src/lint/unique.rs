@@ -1,6 +1,6 @@
 //! Unique keys of tables that no file makes: what the files before made of them.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use super::earlier::place;
 use crate::ddl::ast::{Body, Class, Ident, KeyDef, KeyType, Operation, Statement};

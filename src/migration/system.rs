@@ -1,6 +1,10 @@
 //! Which database system a file is for. Projects keep `x.mysql.up.sql` beside `x.postgres.up.sql`, and `mysql/` beside
 //! `postgres/`.
 
+use std::sync::LazyLock;
+
+use aho_corasick::AhoCorasick;
+
 /// Words by which files and folders are called after a system.
 const NAMES: &[(&str, &[&str])] = &[
     (OURS, &["mysql", "mariadb", "percona", "innodb"]),
@@ -196,9 +200,10 @@ pub struct Signs {
 impl Signs {
     /// Reads the beginning of a text.
     pub fn of(text: &str) -> Self {
-        let text =
-            without_comments(&String::from_utf8_lossy(&text.as_bytes()[..text.len().min(ENOUGH)])).to_ascii_lowercase();
-        let has = |sign: &&&str| text.contains(**sign);
+        let start = (0..=text.len().min(ENOUGH)).rev().find_map(|end| text.get(..end)).unwrap_or_default();
+        let text = without_comments(start).to_ascii_lowercase();
+        let found = signs_in(&text);
+        let has = |sign: &&&str| found.contains(*sign);
         let foreign = |(_, signs): &&(&str, &[&str])| {
             let mut found = signs.iter().filter(has);
             found.next().is_some_and(|first| CERTAIN.contains(first) || found.next().is_some())
@@ -216,6 +221,23 @@ impl Signs {
     pub fn system(self) -> Option<&'static str> {
         self.foreign.filter(|_| !self.ours)
     }
+}
+
+/// The signs of all lists that stand in a text, found in one pass.
+fn signs_in(text: &str) -> Vec<&str> {
+    static SEARCH: LazyLock<Option<AhoCorasick>> = LazyLock::new(|| {
+        let foreign = SIGNS.iter().chain(NEVER_OURS).flat_map(|(_, signs)| *signs);
+        // It fails only for billions of bytes of signs.
+        AhoCorasick::new(foreign.chain(IN_H2).chain(OUR_SIGNS)).ok()
+    });
+    let mut found = Vec::new();
+    for place in SEARCH.iter().flat_map(|search| search.find_overlapping_iter(text)) {
+        let sign = &text[place.range()];
+        if !found.contains(&sign) {
+            found.push(sign);
+        }
+    }
+    found
 }
 
 /// Drops the comments that begin a line: people and generators put names in backticks there, for any system. The system is not known yet,

@@ -48,7 +48,7 @@ mod tests {
     use super::super::histories;
     use super::*;
 
-    fn told(files: &[(&str, &str)]) -> Vec<Option<&'static str>> {
+    fn detected(files: &[(&str, &str)]) -> Vec<Option<&'static str>> {
         let shown: Vec<Shown<'_>> = files.iter().map(|(path, text)| Shown { path, signs: Signs::of(text) }).collect();
         systems(&shown, &histories(&files.iter().map(|(path, _)| *path).collect::<Vec<_>>()))
     }
@@ -59,19 +59,19 @@ mod tests {
     #[test]
     fn one_file_tells_of_the_others() {
         let postgres = Some("PostgreSQL");
-        assert_eq!(told(&[("1_a.sql", SERIAL), ("2_b.sql", PLAIN)]), [postgres, postgres]);
-        assert_eq!(told(&[("a.sql", SERIAL), ("b.sql", PLAIN)]), [postgres, None]);
-        assert_eq!(told(&[("1_a.sql", PLAIN), ("2_b.sql", SERIAL)]), [None, postgres]);
-        assert_eq!(told(&[("1_a.sql", SERIAL), ("2_b.sql", "ALTER TABLE `t` ADD a INT")]), [postgres, None]);
+        assert_eq!(detected(&[("1_a.sql", SERIAL), ("2_b.sql", PLAIN)]), [postgres, postgres]);
+        assert_eq!(detected(&[("a.sql", SERIAL), ("b.sql", PLAIN)]), [postgres, None]);
+        assert_eq!(detected(&[("1_a.sql", PLAIN), ("2_b.sql", SERIAL)]), [None, postgres]);
+        assert_eq!(detected(&[("1_a.sql", SERIAL), ("2_b.sql", "ALTER TABLE `t` ADD a INT")]), [postgres, None]);
     }
 
     #[test]
     fn h2_reads_most_of_what_mariadb_reads() {
         let (ours, comment) = ("ALTER TABLE `t` COMMENT 'a'", "COMMENT ON TABLE `t` IS 'a'");
         let twins = [("a/1_a.sql", comment), ("a/2_b.sql", ours), ("b/1_a.sql", ours), ("b/2_b.sql", ours)];
-        assert_eq!(told(&twins), [Some("H2"), Some("H2"), None, None]);
+        assert_eq!(detected(&twins), [Some("H2"), Some("H2"), None, None]);
         // Without a twin, or in the newest file, it is a mistake that must be reported.
-        assert_eq!(told(&twins[..2]), [None, None]);
-        assert_eq!(told(&[("a/1_a.sql", comment), ("b/1_a.sql", ours)]), [None, None]);
+        assert_eq!(detected(&twins[..2]), [None, None]);
+        assert_eq!(detected(&[("a/1_a.sql", comment), ("b/1_a.sql", ours)]), [None, None]);
     }
 }

@@ -76,6 +76,8 @@ impl Named {
 /// What stands before and after a word of a path, and after its digits.
 fn part<'p>(path: &'p str, word: &str) -> Option<(&'p str, &'p str)> {
     let apart = |letter: Option<char>| letter.is_none_or(|letter| matches!(letter, '/' | '.' | '-' | '_'));
+    // Most paths lack the word, and `contains` is much faster than a search from the end.
+    path.contains(word).then_some(())?;
     path.rmatch_indices(word).find_map(|(at, _)| {
         let after = path[at + word.len()..].trim_start_matches(|letter: char| letter.is_ascii_digit());
         let before = &path[..at];

@@ -78,8 +78,8 @@ impl Duty {
     }
 }
 
-/// Whether an account may only look, as the one of [`Duty::Look`].
-pub fn only_looks(facts: &NodeFacts) -> bool {
+/// Whether an account is read-only, like the one of [`Duty::Look`].
+pub fn is_read_only(facts: &NodeFacts) -> bool {
     let looks =
         |privilege: &String| [LOOK, &["TRIGGER", "USAGE", "SHOW DATABASES"]].concat().contains(&privilege.as_str());
     facts.privileges.as_ref().is_ok_and(|all| all.iter().all(looks))
@@ -127,10 +127,10 @@ mod tests {
     fn a_plan_is_made_for_the_account_that_changes() {
         let mut node = crate::plan::facts::healthy("n1");
         let facts = node.facts.as_mut().unwrap();
-        assert!(!only_looks(facts));
+        assert!(!is_read_only(facts));
         facts.grants.clear();
         facts.privileges = Ok(["PROCESS", "SELECT", "TRIGGER"].map(str::to_owned).into());
-        assert!(only_looks(facts));
+        assert!(is_read_only(facts));
         as_changer(std::slice::from_mut(&mut node));
         assert_eq!(node.facts.unwrap().may("SUPER"), Some(true));
     }

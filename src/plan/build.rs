@@ -221,6 +221,8 @@ struct Size {
     amount: Option<Amount>,
     /// How many tables they are.
     tables: usize,
+    /// The statistics of one of them are old, and its file stands in for them.
+    guessed: bool,
 }
 
 fn size(draft: &Draft, situation: &Situation<'_>) -> Size {
@@ -238,6 +240,7 @@ fn size(draft: &Draft, situation: &Situation<'_>) -> Size {
         bytes: facts.iter().map(|facts| facts.bytes()).sum(),
         amount: facts.iter().map(|facts| Amount::of(facts)).try_fold(Amount::default(), |all, one| Some(all.and(one?))),
         tables: facts.len(),
+        guessed: facts.iter().any(|facts| Amount::statistics_are_old(facts)),
     }
 }
 
@@ -415,5 +418,13 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
         total_seconds: total,
         node_seconds: seconds,
         fixed_seconds: seconds.map(|_| job_on(&draft.job, size).overhead(&situation.rates.costs)),
+        typical: is_typical(draft, size, situation),
     }
+}
+
+/// Whether the statement is sure to do all the work that its estimate counts. Work on partitions counts the whole table.
+fn is_typical(draft: &Draft, size: Size, situation: &Situation<'_>) -> bool {
+    let whole = draft.judgement.certain && matches!(draft.judgement.moves, Moves::Keys | Moves::Rows);
+    let plain = |amount| draft.job.is_typical(amount, situation.memory, &situation.rates);
+    whole && draft.job.files <= 1 && !size.guessed && size.amount.is_some_and(plain)
 }

@@ -37,7 +37,7 @@ pub struct Question<'a> {
     pub copies: Option<bool>,
     /// What TOI would cost: the stall, and where the figure comes from.
     pub toi: Estimate,
-    /// By which factor the truth may lie above the estimate.
+    /// By which factor the actual time may exceed the estimate.
     pub uncertainty: f64,
     /// The site's limits.
     pub policy: &'a Policy,

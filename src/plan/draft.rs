@@ -8,7 +8,7 @@ use super::{
     Again, ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows,
     TableCopy,
 };
-use crate::ddl::ast::Kind;
+use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::model::Table;
 use crate::ddl::{Alike, Judgement, Loss, Preparation, Reason, Refusal, Rolling, SplitPart, WayBack};
 use crate::sql::Dialect;
@@ -47,7 +47,7 @@ pub struct Draft {
     /// The databases that it drops.
     pub drops: Vec<String>,
     /// Its clauses.
-    pub operations: Vec<serde_json::Value>,
+    pub operations: Vec<ClauseSummary>,
     /// It may take something away that views, triggers or routines name.
     pub takes: bool,
     /// The columns of its table that it adds, drops or renames, by their names before and afterwards.

@@ -52,6 +52,9 @@ const OLD: f64 = 2.5;
 /// Bytes of a row, keys included, where statistics are so old that they count hardly any.
 const LONG_ROW: f64 = 400.0;
 
+/// Bytes of a row above which much of it may be stored off its page, where building a key does not read it.
+const LONGEST_USUAL_ROW: f64 = 2000.0;
+
 /// Bytes of the shortest row in InnoDB: a header of 5, the transaction, the roll pointer, and a key of one byte. InnoDB counts
 /// rows as they come and go (`stat_n_rows`) but pages only now and then, at most each ten seconds: after a load, rows that
 /// seem to be shorter than this are today's, and their bytes are those of a table that was nearly empty.
@@ -115,8 +118,19 @@ impl Job {
         if self.labour == Labour::Nothing {
             return Some(always + self.gone * REMOVAL * amount.unwrap_or_default().bytes);
         }
-        let bare = self.warm(amount?, rates) * self.cold(amount?, memory) + self.missed(amount?, memory);
-        Some(always + bare * rates.factor(self.labour))
+        Some(always + self.bare(amount?, memory, rates) * rates.factor(self.labour))
+    }
+
+    /// Whether its time is mostly for rows of usual length in memory. The costs of FULLTEXT keys, of the disk and of long values
+    /// are upper bounds: a FULLTEXT key on repeated words took a thirtieth of its estimate (10.11.19).
+    pub(super) fn is_typical(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> bool {
+        let plain = Self { text_share: 0.0, ..*self }.warm(amount, rates);
+        self.bare(amount, memory, rates) <= 1.5 * plain && amount.data <= amount.rows * LONGEST_USUAL_ROW
+    }
+
+    /// Seconds for the rows, before past runs correct them.
+    fn bare(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> f64 {
+        self.warm(amount, rates) * self.cold(amount, memory) + self.missed(amount, memory)
     }
 
     /// Seconds that it costs however few rows there are.
@@ -222,6 +236,17 @@ mod tests {
             assert!((at(1_001_000.0) / at(1_000_000.0) - 1.0).abs() < 0.01, "{labour:?}");
             assert!(at(10_000_000.0) > 2.0 * at(1_000_000.0), "{labour:?}");
         }
+    }
+
+    #[test]
+    fn work_that_is_guessed_is_not_typical() {
+        let rebuild = Job::usual(crate::ddl::Algorithm::Inplace);
+        let typical = |job: Job, amount: Amount| job.is_typical(amount, Some(256e6), &Rates::default());
+        let million = rows(1e6).unwrap();
+        assert!(typical(rebuild, million));
+        assert!(!typical(Job { text_share: 1.0, ..rebuild }, million), "a FULLTEXT key");
+        assert!(!typical(rebuild, rows(1e7).unwrap()), "on disk");
+        assert!(!typical(rebuild, Amount { rows: 1e4, ..million }), "long values");
     }
 
     #[test]

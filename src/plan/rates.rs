@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::job::Labour;
+use super::job::{Job, Labour};
 use crate::ddl::Algorithm;
 
 /// Where a rate comes from, most trustworthy first.
@@ -18,7 +18,7 @@ pub enum RateSource {
 }
 
 impl RateSource {
-    /// By which factor the truth may lie above the estimate. One calibration holds a factor of 2 in both
+    /// By which factor the actual time may exceed the estimate. One calibration holds a factor of 2 in both
     /// directions, so the upper end that decisions are made on is twice the estimate; a default may be off by more.
     pub const fn uncertainty(self) -> f64 {
         match self {
@@ -220,16 +220,21 @@ impl Default for Rates {
 pub struct Sample {
     /// What the server did.
     pub algorithm: Algorithm,
-    /// Seconds that the bare costs had foretold for the rows.
-    pub foretold: f64,
+    /// Seconds that the bare costs had predicted for the rows.
+    pub predicted: f64,
     /// Seconds that the server took for them.
     pub seconds: f64,
+    /// The prediction rested on no guess. Other samples count only where they show slower servers.
+    pub typical: bool,
 }
 
 /// Rows that took less say more about the server's fixed costs than about its rate. Seconds.
 const TELLING: f64 = 0.2;
 /// Rows that were to take less are so few that whatever the statement took, it was not for them. Seconds.
 const ROWS_AT_ALL: f64 = 0.05;
+
+/// A statement that took a smaller part of its prediction did less work than was predicted.
+const FASTEST: f64 = 0.1;
 
 /// By how much tables with more columns than the scratch tables, on nodes that also do other things, took longer than a
 /// calibration showed: building keys, rebuilding, copying (docs/plan.md). Measured was 1.0 to 1.6; too long is the better error.
@@ -241,19 +246,21 @@ impl Rates {
         Self { costs, factors: REAL_TABLES, source: RateSource::Calibrated, ..Self::default() }
     }
 
-    /// These rates, corrected by what runs took that were foretold with the same costs; newest last. An algorithm that
+    /// These rates, corrected by what runs took that were predicted with the same costs; newest last. An algorithm that
     /// no run shows is taken to be as much slower or faster as the slowest of the others.
     #[must_use]
     pub fn corrected(self, samples: &[Sample]) -> Self {
         let seen = |algorithm| {
+            let usual = self.factor(Job::usual(algorithm).labour);
             let mut factors: Vec<f64> = samples
                 .iter()
                 .filter(|sample| {
-                    sample.algorithm == algorithm && sample.seconds >= TELLING && sample.foretold >= ROWS_AT_ALL
+                    sample.algorithm == algorithm && sample.seconds >= TELLING && sample.predicted >= ROWS_AT_ALL
                 })
+                .filter(|sample| sample.typical || sample.seconds > usual * sample.predicted)
                 .rev()
                 .take(9)
-                .map(|sample| sample.seconds / sample.foretold)
+                .map(|sample| (sample.seconds / sample.predicted).max(FASTEST))
                 .collect();
             factors.sort_by(f64::total_cmp);
             // The slower half's best: one lucky run promises nothing.
@@ -277,7 +284,7 @@ impl Rates {
         }
     }
 
-    /// By which factor the truth may lie above an estimate made with these rates.
+    /// By which factor the actual time may exceed an estimate made with these rates.
     pub fn uncertainty(&self) -> f64 {
         self.source.uncertainty().max(self.spread)
     }
@@ -292,8 +299,8 @@ pub(super) fn as_f64(bytes: u64) -> f64 {
 mod tests {
     use super::*;
 
-    fn sample(algorithm: Algorithm, foretold: f64, seconds: f64) -> Sample {
-        Sample { algorithm, foretold, seconds }
+    fn sample(algorithm: Algorithm, predicted: f64, seconds: f64) -> Sample {
+        Sample { algorithm, predicted, seconds, typical: true }
     }
 
     #[test]
@@ -305,6 +312,15 @@ mod tests {
         assert!((rates.uncertainty() - 3.0).abs() < 1e-9, "{rates:?}");
         let more = [&samples[..], &[sample(Algorithm::Copy, 1.0, 0.5)]].concat();
         assert_eq!(Rates::default().corrected(&more).factors, [2.0, 2.0, 0.5]);
+    }
+
+    #[test]
+    fn a_wrong_guess_does_not_make_other_statements_cheap() {
+        let rates = Rates::default();
+        let guessed = |seconds| Sample { typical: false, ..sample(Algorithm::Inplace, 100.0, seconds) };
+        assert_eq!(rates.corrected(&[guessed(3.0); 3]), rates);
+        assert_eq!(rates.corrected(&[guessed(200.0)]).factors, [2.0; 3]);
+        assert_eq!(rates.corrected(&[sample(Algorithm::Inplace, 100.0, 3.0)]).factors, [FASTEST; 3]);
     }
 
     #[test]

@@ -271,7 +271,7 @@ impl<'c> Reader<'c> {
             tables: tables_of(tree, database),
             weighs,
             drops: databases_dropped(tree),
-            operations: tree.operations_json(text),
+            operations: tree.clause_summaries(text),
             takes: takes(tree, text),
             columns: columns(tree),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },

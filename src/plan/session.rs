@@ -212,7 +212,7 @@ const WORDS: &[&str] = &[
     "lastval",
 ];
 
-/// What a text does besides reading: it calls a function that somebody made, takes a lock or a number of a sequence, waits, or writes
+/// What a text does besides reading: it calls a stored function, takes a lock or a number of a sequence, waits, or writes
 /// a file. `None` where it only reads, so that it can be evaluated for a plan.
 pub fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
     /// Built-in functions that only read, besides those that [`gives_one_value`](crate::ddl::gives_one_value) knows.

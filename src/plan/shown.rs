@@ -2,6 +2,7 @@
 
 use super::{Plan, PlannedStatement};
 use crate::ddl::Reason;
+use crate::ddl::ast::ClauseSummary;
 use crate::sql::{may_hold_secret, without_secrets};
 
 impl Plan {
@@ -9,15 +10,11 @@ impl Plan {
     #[must_use]
     pub fn shown(&self) -> Self {
         let mut plan = self.clone();
-        for statement in plan.statements.iter_mut().filter(|statement| tells(statement)) {
+        for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
             hide(&mut statement.sql);
             hide(&mut statement.execute);
             statement.session.iter_mut().for_each(hide);
-            for operation in &mut statement.operations {
-                if let Some(entries) = operation.as_object_mut() {
-                    entries.retain(|key, _| matches!(key.as_str(), "op" | "name"));
-                }
-            }
+            statement.operations.iter_mut().for_each(ClauseSummary::hide_details);
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
             if let Some(way) = &mut statement.way_back {
                 way.sql.iter_mut().for_each(hide);
@@ -36,7 +33,7 @@ impl Plan {
     #[must_use]
     pub fn kept(&self) -> Self {
         let mut plan = self.clone();
-        for statement in plan.statements.iter_mut().filter(|statement| tells(statement)) {
+        for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
             statement.sql = format!("-- {}: the text is not kept, because it may hold a secret", statement.kind);
             statement.execute.clear();
             statement.operations.clear();
@@ -62,7 +59,7 @@ impl Plan {
     }
 }
 
-fn tells(statement: &PlannedStatement) -> bool {
+fn has_secret(statement: &PlannedStatement) -> bool {
     // What keeps a column may be made of another statement.
     let mut keeps = statement.destroys.iter().filter_map(|destroyed| destroyed.loss.keep.as_deref());
     may_hold_secret(&statement.sql) || may_hold_secret(&statement.execute) || keeps.any(may_hold_secret)

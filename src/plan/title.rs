@@ -29,10 +29,10 @@ impl Plan {
                 None => parts.push((part, 1)),
             }
         }
-        let told = |(part, times): &(String, usize)| {
+        let phrase = |(part, times): &(String, usize)| {
             if *times > 1 { format!("{part} ({times} statements)") } else { part.clone() }
         };
-        let words = parts.iter().take(3).map(told).collect::<Vec<_>>().join(", ");
+        let words = parts.iter().take(3).map(phrase).collect::<Vec<_>>().join(", ");
         let more: usize = parts.iter().skip(3).map(|(_, times)| times).sum();
         if more > 0 { format!("{words} and {more} more") } else { words }
     }

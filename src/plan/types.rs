@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::facts::TableName;
 use super::{DataCheck, Need, Policy, Rates, TableCopy};
-use crate::ddl::ast::Kind;
+use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::queries::Parts;
 use crate::sql::{Dialect, ServerVersion};
@@ -70,6 +69,9 @@ pub struct Estimate {
     /// The part of `node_seconds` that it would take without any row.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed_seconds: Option<f64>,
+    /// `node_seconds` rests on no guess, so the real time shows how fast the servers are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub typical: bool,
 }
 
 /// One statement of a [`Split`].
@@ -208,7 +210,7 @@ pub struct PlannedStatement {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableName>,
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`.
-    pub operations: Vec<Value>,
+    pub operations: Vec<ClauseSummary>,
     /// What the account that runs it must be allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
@@ -311,7 +313,7 @@ impl PlannedStatement {
 
     /// What each clause does, in a word: `add_column`.
     pub fn clauses(&self) -> impl Iterator<Item = &str> {
-        self.operations.iter().filter_map(|clause| clause.get("op")?.as_str())
+        self.operations.iter().map(|clause| clause.op.as_str())
     }
 }
 

@@ -50,8 +50,8 @@ impl Program {
         let home = name.database_or(database).unwrap_or_default();
         let object = Object::new(kind, home, &name.name.value);
         let all = tokens(text, dialect);
-        let behind_name = all.partition_point(|token| token.span.end <= name.span().end);
-        let head = &all[behind_name..];
+        let after_name = all.partition_point(|token| token.span.end <= name.span().end);
+        let head = &all[after_name..];
         let find = |word: &str| head.iter().position(|token| token.is_word(text, word));
         let mut parameters = String::new();
         let mut on = None;

@@ -8,7 +8,7 @@ use super::track::{Board, Stage};
 pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
     let mut page = Page(String::new());
     let running = u8::from(board.began > 0.0 && exit_code.is_none());
-    page.one("run_active", "gauge", "Whether a run is at work.", running);
+    page.one("run_active", "gauge", "Whether a run is in progress.", running);
     let info = format!("{{run=\"{}\",command=\"{}\"}}", label(&board.run), label(&board.command));
     page.family("run_info", "gauge", "The run that this file is about.", &[(info, 1.0)]);
     if board.began > 0.0 {
@@ -117,7 +117,7 @@ mod tests {
     use crate::report::track::{Leg, Pulse};
 
     #[test]
-    fn every_family_is_told_once_and_ends_its_line() {
+    fn every_family_is_reported_once_and_ends_its_line() {
         let mut board = Board { run: "r\"1".into(), command: "apply".into(), began: 100.0, ..Board::default() };
         let leg = Leg { node: Some("n1".into()), planned: 40.0, began: Some(100.0), ..Leg::default() };
         let began = board.began;

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::track::{Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
+use crate::run::{RunKind, RunState};
 use crate::sql::without_secrets;
 use crate::upgrade::{self, Step, UpgradePlan};
 
@@ -26,10 +27,10 @@ const STYLE: &str = include_str!("page/style.css");
 pub struct Story {
     /// Its id.
     pub run: String,
-    /// `apply`, `upgrade`...
-    pub kind: String,
-    /// `running`, `stopped`, or the word of its outcome.
-    pub state: String,
+    /// Its command.
+    pub kind: RunKind,
+    /// How far it has come.
+    pub state: RunState,
     /// What it does, in a line.
     pub title: String,
     /// The user who ran it, and from where.

@@ -281,9 +281,9 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
 /// Only what is not as it should be; what could not be seen in part is said on request.
 fn checks(page: &mut String, findings: &[Finding], detail: Detail, style: Style) {
     let least = if detail == Detail::Full { Verdict::Limited } else { Verdict::Warned };
-    let told: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= least).collect();
-    page.push_str(&self::findings(told.iter().copied(), style));
-    if !told.is_empty() {
+    let shown: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= least).collect();
+    page.push_str(&self::findings(shown.iter().copied(), style));
+    if !shown.is_empty() {
         page.push('\n');
     }
 }

@@ -44,7 +44,9 @@ pub fn page(text: &str) -> String {
 
 /// A JSON text as it may go out: it means the same, and holds nothing that a terminal or a CI system would obey.
 pub fn json(text: &str) -> Cow<'_, str> {
-    if !text.chars().any(is_hidden) && !text.contains("##") {
+    // A report may be megabytes. Blocks of plain ASCII need no look at each character.
+    let is_plain = |block: &[u8]| block.iter().fold(true, |plain, byte| plain & matches!(byte, b' '..=b'~' | b'\n'));
+    if (text.as_bytes().chunks(256).all(is_plain) || !text.chars().any(is_hidden)) && !text.contains("##") {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);

@@ -120,9 +120,9 @@ impl Status {
                 values.entry(value(facts)).or_default().push(name);
             }
             if values.len() > 1 {
-                let told: Vec<String> =
+                let groups: Vec<String> =
                     values.iter().map(|(value, nodes)| format!("{value} on {}", nodes.join(", "))).collect();
-                found.push(format!("{what} differs: {}. {advice}", told.join("; ")));
+                found.push(format!("{what} differs: {}. {advice}", groups.join("; ")));
             }
         };
         differ(

@@ -250,7 +250,7 @@ pub enum Answer {
     Begun(Begun),
     /// It is not in force, and nothing of it is left.
     Failed(super::Fault),
-    /// Nobody knows whether it is in force.
+    /// It is unknown whether it is in force.
     Unsure(String),
     /// It was broken off because the machine asked for it.
     Cancelled,

@@ -203,6 +203,6 @@ fn who_has_what(plan: &RunPlan, state: &State, statements: usize) -> String {
     let mut amounts: Vec<usize> = state.nodes.iter().map(|node| node.done).collect();
     amounts.sort_unstable_by(|one, other| other.cmp(one));
     amounts.dedup();
-    let told: Vec<String> = amounts.iter().map(|done| format!("{done} on {}", with(*done))).collect();
-    format!("Of the {statements} statements that were under way, there are {}.", told.join("; "))
+    let parts: Vec<String> = amounts.iter().map(|done| format!("{done} on {}", with(*done))).collect();
+    format!("Of the {statements} statements that were under way, there are {}.", parts.join("; "))
 }

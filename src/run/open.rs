@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use super::life_cycle::{RunKind, RunState};
 use crate::failure::Failure;
 
 /// Whether somebody is at work on a run.
@@ -22,10 +23,10 @@ pub enum Life {
 pub struct OpenRun {
     /// Its id.
     pub run: String,
-    /// `apply`, `upgrade`, `balancer-check`; also `lock`, `migrate` and `calibrate` while they live.
-    pub kind: String,
-    /// `running`, `stopped`, `unknown`.
-    pub state: String,
+    /// Its command.
+    pub kind: RunKind,
+    /// Running, stopped or unknown.
+    pub state: RunState,
     /// What it does, in a line.
     pub title: String,
     /// Who runs it, or did.
@@ -47,13 +48,12 @@ pub struct OpenRun {
 impl OpenRun {
     /// Whether nodes may hold different schemas or versions because of it, and are to.
     pub fn parts_nodes(&self) -> bool {
-        matches!(self.kind.as_str(), "apply" | "upgrade")
+        matches!(self.kind, RunKind::Apply | RunKind::Upgrade)
     }
 
-    /// Whether something is left to be done when its process dies. A lock, a migration tool's and a calibration change nothing
-    /// themselves.
+    /// Whether something is left to be done when its process dies.
     pub fn must_be_ended(&self) -> bool {
-        !matches!(self.kind.as_str(), "lock" | "migrate" | "calibrate")
+        !RunKind::HARMLESS.contains(&self.kind)
     }
 
     /// Which run it is, what it does, what became of it, and which nodes it has out of service.
@@ -64,7 +64,7 @@ impl OpenRun {
             Life::Dead => {
                 format!("Run {run} ({kind}) is unfinished: {title}. Its process {holder} has ended.")
             }
-            Life::Stopped if self.state == "unknown" => {
+            Life::Stopped if self.state == RunState::Unknown => {
                 format!(
                     "Run {run} ({kind}) is unfinished: {title}. It stopped, and the outcome of one step is unknown."
                 )
@@ -87,19 +87,21 @@ impl OpenRun {
 
     /// The command that comes next.
     pub fn next(&self) -> &'static str {
-        if self.life == Life::Alive { "schema status" } else { goes_on(&self.kind) }
+        if self.life == Life::Alive { "schema status" } else { self.kind.resume_command() }
     }
 
     /// What to do about it, in words.
     pub fn way_on(&self) -> &'static str {
-        match (self.life, self.kind.as_str()) {
+        match (self.life, self.kind) {
             (Life::Alive, _) => "Wait until it has ended; `schema status` shows where it is.",
-            (_, "upgrade") => {
+            (_, RunKind::Upgrade) => {
                 "`schema upgrade resume` finishes it, `schema upgrade run --rollback` takes it back; `schema abort \
                  --forget` closes it once every node is back in service."
             }
-            (_, "balancer-check") => "`schema balancer check` puts the node back into service first, then tests again.",
-            _ if self.state == "unknown" => {
+            (_, RunKind::BalancerCheck) => {
+                "`schema balancer check` puts the node back into service first, then tests again."
+            }
+            _ if self.state == RunState::Unknown => {
                 "`schema history RUN` says what to check. Then `schema resume` continues from the state of the nodes, \
                  or `schema abort --forget` closes the run once they are in order."
             }
@@ -130,21 +132,12 @@ impl OpenRun {
     }
 }
 
-/// The command that goes on with a run of that kind which has stopped.
-pub fn goes_on(kind: &str) -> &'static str {
-    match kind {
-        "upgrade" => "schema upgrade resume",
-        "balancer-check" => "schema balancer check",
-        _ => "schema resume",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn it_is_told_whole_with_the_command_that_comes_next() {
+    fn it_is_described_with_the_command_that_comes_next() {
         let run = |kind: &str, state: &str, life, out: &[&str]| OpenRun {
             run: "7".into(),
             kind: kind.into(),

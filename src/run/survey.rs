@@ -172,7 +172,7 @@ fn own_schema(plan: &RunPlan, state: &mut State, seen: &[Seen], flown: Option<&F
 /// Somebody else's DDL has reached every node while they hold different statements of this pass: the nodes that hold as
 /// many statements still agree, and more than one of them has changed, or all have. The fingerprints of before are of no more use;
 /// those of now take their place. A single node that has changed is no such case. Of the node whose statement has just
-/// ended nobody knows yet what it holds.
+/// ended it is still unknown what it holds.
 fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>) {
     let mut chain = state.chain.clone();
     let mut changed = vec![0; chain.len()];

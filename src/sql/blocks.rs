@@ -197,8 +197,8 @@ impl Blocks {
             Head::Unnamed(_) if matches!(word, b"IF" | b"NOT" | b"EXISTS" | b"BODY") => {}
             Head::Unnamed(_) => self.named(),
             Head::Named(_) | Head::Returns if self.parentheses > 0 => {}
-            Head::Named(program) => self.behind_name(program, word),
-            Head::Returns => self.behind_returns(word),
+            Head::Named(program) => self.after_name(program, word),
+            Head::Returns => self.after_returns(word),
             Head::Begin if word == b"NOT" => {}
             Head::Begin if word == b"ATOMIC" => self.anonymous(),
             Head::Begin if self.oracle && word != b"WORK" => {
@@ -248,7 +248,7 @@ impl Blocks {
         }
     }
 
-    fn behind_name(&mut self, program: Program, word: &[u8]) {
+    fn after_name(&mut self, program: Program, word: &[u8]) {
         match (program, word) {
             (Program::Procedure | Program::Function, b"AS" | b"IS") => self.declarations(),
             (Program::Function, b"RETURNS" | b"RETURN") => self.head = Head::Returns,
@@ -264,7 +264,7 @@ impl Blocks {
     }
 
     /// A type may have any name, but none of these; and what a function does is RETURN or a block.
-    fn behind_returns(&mut self, word: &[u8]) {
+    fn after_returns(&mut self, word: &[u8]) {
         match word {
             b"AS" | b"IS" => self.declarations(),
             b"RETURN" | b"BEGIN" | b"IF" | b"CASE" | b"LOOP" | b"WHILE" | b"REPEAT" | b"FOR" => self.begins_body(word),

@@ -48,8 +48,12 @@ impl Token {
     }
 
     /// Whether it is this keyword, in any case. A quoted identifier never is one.
+    #[inline]
     pub fn is_word(self, source: &str, word: &str) -> bool {
-        self.kind == TokenKind::Word && self.text(source).eq_ignore_ascii_case(word)
+        let written = || source.as_bytes().get(self.span.range());
+        self.span.range().len() == word.len()
+            && self.kind == TokenKind::Word
+            && written().is_some_and(|written| written.eq_ignore_ascii_case(word.as_bytes()))
     }
 }
 
@@ -67,8 +71,17 @@ pub struct Lexer<'a> {
     identifier_end: Option<usize>,
 }
 
+/// Most bytes of a text are asked about, so the answers stand in a table.
 const fn is_identifier_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
+    static TABLE: [bool; 256] = {
+        let (mut table, mut byte) = ([true; 256], 0_u8);
+        while byte.is_ascii() {
+            table[byte as usize] = byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$';
+            byte += 1;
+        }
+        table
+    };
+    TABLE[byte as usize]
 }
 
 const fn is_space(byte: u8) -> bool {
@@ -90,9 +103,7 @@ impl<'a> Lexer<'a> {
 
     /// Skips white space, and says where the next token begins.
     pub(super) fn skip_space(&mut self) -> usize {
-        while self.at < self.bytes.len() && is_space(self.bytes[self.at]) {
-            self.at += 1;
-        }
+        self.scan_while(is_space);
         self.at
     }
 
@@ -101,9 +112,8 @@ impl<'a> Lexer<'a> {
     }
 
     fn scan_while(&mut self, accept: impl Fn(u8) -> bool) {
-        while self.at < self.bytes.len() && accept(self.bytes[self.at]) {
-            self.at += 1;
-        }
+        let rest = self.bytes.get(self.at..).unwrap_or_default();
+        self.at += rest.iter().position(|byte| !accept(*byte)).unwrap_or(rest.len());
     }
 
     fn line_comment(&mut self) -> TokenKind {
@@ -244,8 +254,23 @@ impl<'a> Lexer<'a> {
         TokenKind::Variable
     }
 
+    /// Plain words and signs are most of any text. They are read without a call.
+    #[inline]
     fn kind_at_point(&mut self) -> TokenKind {
-        let byte = self.bytes[self.at];
+        match self.bytes[self.at] {
+            byte @ (b'(' | b')' | b',') => self.punct(byte),
+            byte if byte.is_ascii_alphabetic() && self.peek(1) != b'\'' => self.word(),
+            byte => self.other_kind(byte),
+        }
+    }
+
+    fn punct(&mut self, byte: u8) -> TokenKind {
+        self.at += 1;
+        TokenKind::Punct(byte)
+    }
+
+    #[inline(never)]
+    fn other_kind(&mut self, byte: u8) -> TokenKind {
         match byte {
             b'\'' => self.string(byte),
             b'"' if self.dialect.ansi_quotes => {
@@ -272,10 +297,7 @@ impl<'a> Lexer<'a> {
                 TokenKind::CommentMark
             }
             _ if is_identifier_byte(byte) => self.word(),
-            _ => {
-                self.at += 1;
-                TokenKind::Punct(byte)
-            }
+            _ => self.punct(byte),
         }
     }
 }
@@ -283,6 +305,7 @@ impl<'a> Lexer<'a> {
 impl Iterator for Lexer<'_> {
     type Item = Token;
 
+    #[inline]
     fn next(&mut self) -> Option<Token> {
         let start = self.skip_space();
         if start >= self.bytes.len() {

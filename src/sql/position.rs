@@ -47,7 +47,7 @@ impl LineIndex {
     }
 
     /// The same, counted on from a place that is known, where it is on the same line and before `offset`.
-    pub fn position_behind(&self, text: &str, (from, known): (usize, Position), offset: usize) -> Position {
+    pub fn position_after(&self, text: &str, (from, known): (usize, Position), offset: usize) -> Position {
         let line = self.line(offset);
         let on_the_line = line == known.line && self.starts[line - 1] <= from && from <= offset;
         match text.get(from..offset).filter(|_| on_the_line) {
@@ -88,11 +88,7 @@ mod tests {
             for (from, _) in text.char_indices() {
                 for to in from..=text.len() {
                     let known = (from, lines.position(text, from));
-                    assert_eq!(
-                        lines.position_behind(text, known, to),
-                        lines.position(text, to),
-                        "{text:?} {from} {to}"
-                    );
+                    assert_eq!(lines.position_after(text, known, to), lines.position(text, to), "{text:?} {from} {to}");
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 /// An identifier in backquotes.
 pub fn quote_name(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
+    ["`", &name.replace('`', "``"), "`"].concat()
 }
 
 /// The name in backquotes at the beginning, and what follows it.

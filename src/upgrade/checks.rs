@@ -468,11 +468,11 @@ fn in_service(subject: &Subject) -> Check {
     if out.is_empty() {
         return Check::pass(code, "No load balancer keeps sessions from a node.");
     }
-    let told: Vec<String> = out
+    let unserved: Vec<String> = out
         .iter()
         .map(|(balancer, nodes)| format!("{balancer} to {}", nodes.iter().copied().collect::<Vec<_>>().join(", ")))
         .collect();
-    let told = format!("No sessions are sent by {}.", told.join(", nor by "));
+    let unserved = format!("No sessions are sent by {}.", unserved.join(", nor by "));
     for (balancer, nodes) in &out {
         for away in subject.pending {
             let serves = |node: &&NodeObservation| node.node != *away && !nodes.contains(node.node.as_str());
@@ -482,14 +482,18 @@ fn in_service(subject: &Subject) -> Check {
                     code,
                     Finding::Refuse,
                     format!(
-                        "{told} With {away} away {balancer} would have {serving} left, and the policy wants {} ([policy] min_serving).",
+                        "{unserved} While {away} is drained, {balancer} would have {serving} left, and the policy wants {} ([policy] min_serving).",
                         around.min_serving
                     ),
                 );
             }
         }
     }
-    Check::new(code, Finding::Warning, format!("{told} The run restores the state that it finds, so this stays so."))
+    Check::new(
+        code,
+        Finding::Warning,
+        format!("{unserved} The run restores the state that it finds, so this stays so."),
+    )
 }
 
 fn osu_method(subject: &Subject) -> Check {

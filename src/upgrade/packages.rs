@@ -38,10 +38,10 @@ pub(super) fn offered(subject: &Subject) -> Check {
     if offers.is_empty() {
         return Check::pass(code, "Not checked: [upgrade] has no `offered` command, or nothing is to be installed.");
     }
-    let told = |found: Vec<&(&String, &String)>, verb: &str| -> Vec<String> {
+    let describe = |found: Vec<&(&String, &String)>, verb: &str| -> Vec<String> {
         found.into_iter().map(|(node, text)| format!("{node} {verb} `{text}`")).collect()
     };
-    let unread = told(offers.iter().filter(|(_, text)| Target::parse(text).is_err()).collect(), "says");
+    let unread = describe(offers.iter().filter(|(_, text)| Target::parse(text).is_err()).collect(), "says");
     if !unread.is_empty() {
         return Check::new(
             code,
@@ -61,7 +61,7 @@ pub(super) fn offered(subject: &Subject) -> Check {
             offered.version == target.version && revision
         })
     };
-    let other = told(offers.iter().filter(|(_, text)| !agrees(text)).collect(), "would get");
+    let other = describe(offers.iter().filter(|(_, text)| !agrees(text)).collect(), "would get");
     if !other.is_empty() {
         return Check::new(
             code,

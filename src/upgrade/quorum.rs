@@ -19,10 +19,10 @@ impl Votes {
             Some(weight) => Ok((name.to_owned(), weight)),
             None => Err(format!("The weight of {name} (pc.weight) could not be read.")),
         };
-        let told = seen_nodes(nodes).filter_map(|(_, facts)| facts.cluster_weight).min();
+        let reported = seen_nodes(nodes).filter_map(|(_, facts)| facts.cluster_weight).min();
         let nodes = seen_nodes(nodes).map(weight).collect::<Result<Vec<_>, _>>()?;
         // A provider that does not report the sum may have arbitrators; that they weigh nothing is the worst case.
-        let all = told.unwrap_or_else(|| nodes.iter().map(|(_, weight)| weight).sum());
+        let all = reported.unwrap_or_else(|| nodes.iter().map(|(_, weight)| weight).sum());
         Ok(Self { all, nodes })
     }
 

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_demands_what_cannot_be_relayed_is_told() {
+    fn a_client_that_demands_what_cannot_be_relayed_is_reported() {
         let login = |flags: u32| [&flags.to_le_bytes()[..], &[0; 28]].concat();
         assert!(agreed(&login(TLS | 1)).unwrap_err().contains("--skip-ssl"));
         assert!(agreed(&login(COMPRESS)).unwrap_err().contains("compression"));

@@ -7,6 +7,7 @@ use galera_schema::cluster::Connector;
 use galera_schema::cluster::journal::NewRun;
 use galera_schema::engine::journal_writer::{JournalError, JournalWriter};
 use galera_schema::failure::{ExitCode, Failure};
+use galera_schema::run::{RunKind, RunState};
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
@@ -29,7 +30,7 @@ pub fn tests() -> Vec<Trial> {
 }
 
 fn new(title: &str) -> NewRun {
-    NewRun { kind: "lock", title: title.into(), plan: serde_json::json!({}) }
+    NewRun { kind: RunKind::Lock, title: title.into(), plan: serde_json::json!({}) }
 }
 
 /// Each rival writes through another node.
@@ -44,7 +45,7 @@ async fn one_of_two_rivals_wins() -> Result<(), Error> {
     JournalWriter::begin(&one, &settings, new("first"))
         .await
         .unwrap()
-        .finish("done", &serde_json::Value::Null)
+        .finish(RunState::Done, &serde_json::Value::Null)
         .await
         .unwrap();
     for round in 0..50 {
@@ -61,7 +62,7 @@ async fn one_of_two_rivals_wins() -> Result<(), Error> {
         };
         assert_eq!(loser.code, ExitCode::Refused, "{loser}");
         winner.write("step", &serde_json::json!({})).await.unwrap();
-        winner.finish("done", &serde_json::Value::Null).await.unwrap();
+        winner.finish(RunState::Done, &serde_json::Value::Null).await.unwrap();
     }
     Ok(())
 }
@@ -74,10 +75,11 @@ async fn one_of_two_that_have_seen_the_same_wins() -> Result<(), Error> {
     other.nodes.reverse();
     let one = Connector::open(&settings).await.unwrap();
     let two = Connector::open(&other).await.unwrap();
-    let apply = || NewRun { kind: "apply", title: "race".into(), plan: serde_json::json!({}) };
-    let end =
-        async |mut writer: JournalWriter, state: &str| writer.finish(state, &serde_json::Value::Null).await.unwrap();
-    end(JournalWriter::begin(&one, &settings, apply()).await.unwrap(), "done").await;
+    let apply = || NewRun { kind: RunKind::Apply, title: "race".into(), plan: serde_json::json!({}) };
+    let end = async |mut writer: JournalWriter, state: RunState| {
+        writer.finish(state, &serde_json::Value::Null).await.unwrap()
+    };
+    end(JournalWriter::begin(&one, &settings, apply()).await.unwrap(), RunState::Done).await;
     let open = "select count(*) from galera_schema.run where state <> 'done'";
     for round in 0..20 {
         // Rounds with even numbers meet at one node.
@@ -88,16 +90,17 @@ async fn one_of_two_that_have_seen_the_same_wins() -> Result<(), Error> {
         let begun = (JournalWriter::begin(&one, &settings, apply()), JournalWriter::begin(rival, theirs, apply()));
         let winner = race(&sandbox, &at, begun.0, begun.1).await.unwrap_or_else(|why| panic!("begin {round}: {why}"));
         assert_eq!(sandbox.nodes()[0].value(open).await?.as_deref(), Some("1"), "the loser leaves no run behind");
-        end(winner, "stopped").await;
+        end(winner, RunState::Stopped).await;
 
         let resume = async |connector, settings| {
-            let (writer, _) = JournalWriter::take_over(connector, settings, "apply").await?.expect("a run is open");
+            let (writer, _) =
+                JournalWriter::take_over(connector, settings, RunKind::Apply).await?.expect("a run is open");
             Ok(writer)
         };
         let resumed = (resume(&one, &settings), resume(rival, theirs));
         let winner =
             race(&sandbox, &at, resumed.0, resumed.1).await.unwrap_or_else(|why| panic!("resume {round}: {why}"));
-        end(winner, "done").await;
+        end(winner, RunState::Done).await;
     }
     Ok(())
 }

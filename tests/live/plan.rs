@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use crate::class::classes;
-use crate::support::{Ran, database, schema, schema_with, shared, trial, until};
+use crate::support::{Ran, database, program, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("plan::every_class_has_a_way_as_it_is_written", every_class_has_a_way_as_it_is_written),
         trial("plan::methods_follow_the_facts", methods_follow_the_facts),
         trial("plan::a_table_that_was_just_loaded", a_table_that_was_just_loaded),
+        trial("plan::a_quick_fulltext_key_makes_no_rebuild_cheap", a_quick_fulltext_key_makes_no_rebuild_cheap),
         trial("plan::a_cheaper_split_ends_in_the_same_table", a_cheaper_split_ends_in_the_same_table),
         trial("plan::what_a_dropped_fulltext_key_left_is_seen", what_a_dropped_fulltext_key_left_is_seen),
         trial("plan::what_cannot_be_read_is_told_with_its_place", what_cannot_be_read_is_told_with_its_place),
@@ -366,6 +367,31 @@ async fn a_table_that_was_just_loaded() -> Result<(), Error> {
     for ((sql, at_once), counted) in changes.iter().zip(at_once).zip(counted) {
         assert!((0.5..=2.0).contains(&(at_once / counted)), "{sql}: {at_once} s, and {counted} s with new statistics");
     }
+    Ok(())
+}
+
+/// A FULLTEXT key on few words takes a small part of its estimate. That must not send the next rebuild into TOI.
+async fn a_quick_fulltext_key_makes_no_rebuild_cheap() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "plan_learned").await;
+    let fill = "CREATE TABLE t (id INT PRIMARY KEY, b VARCHAR(200)); \
+                INSERT INTO t SELECT seq, REPEAT('x', 180) FROM mysql.seq_1_to_150000; ANALYZE TABLE t";
+    sandbox.nodes()[0].execute_in("plan_learned", fill).await?;
+    // A journal without the runs of other tests.
+    let config = tempfile::NamedTempFile::new().unwrap();
+    let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    std::fs::write(&config, format!("{text}\n[journal]\ndatabase = \"plan_learned\"\n")).unwrap();
+    let run = |arguments: &[&str]| {
+        Ran::from(program().arg("--config").arg(config.path()).args(arguments).output().unwrap()).expect_code(0).stdout
+    };
+    let factors = || {
+        let plan = run(&["plan", "--format", "json", "-e", "ALTER TABLE plan_learned.t FORCE"]);
+        serde_json::from_str::<serde_json::Value>(&plan).unwrap()["rates"]["factors"].clone()
+    };
+    let before = factors();
+    assert!(before.is_array());
+    run(&["apply", "--yes", "-e", "ALTER TABLE plan_learned.t ADD FULLTEXT (b)"]);
+    assert_eq!(factors(), before);
     Ok(())
 }
 

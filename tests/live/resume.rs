@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use galera_schema::cluster::Connector;
 use galera_schema::cluster::journal::NewRun;
 use galera_schema::engine::journal_writer::JournalWriter;
+use galera_schema::run::{RunKind, RunState};
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 use nix::sys::signal::{Signal, kill};
@@ -572,16 +573,16 @@ async fn everybody_is_told_first_of_others_at_work() -> Result<(), Error> {
     let sql = "create database re_others";
     let commands: &[(&[&str], i32)] = &[(&["verify", "--system"], 0), (&["apply", "--yes", "-e", sql], 3)];
 
-    let mut writer = JournalWriter::begin(&connector, &settings, new("apply")).await.unwrap();
+    let mut writer = JournalWriter::begin(&connector, &settings, new(RunKind::Apply)).await.unwrap();
     let config = sandbox.schema_toml();
     // The heartbeat goes on meanwhile, on a thread of the runtime.
     let words = ["the work", "in progress", "Wait"];
     assert_told_first(&config, commands, &words);
     assert_told_first(&config, &[(&["resume"], 3), (&["abort"], 3)], &words);
-    writer.finish("done", &serde_json::Value::Null).await.unwrap();
+    writer.finish(RunState::Done, &serde_json::Value::Null).await.unwrap();
 
-    let mut writer = JournalWriter::begin(&connector, &settings, new("upgrade")).await.unwrap();
-    writer.finish("stopped", &serde_json::Value::Null).await.unwrap();
+    let mut writer = JournalWriter::begin(&connector, &settings, new(RunKind::Upgrade)).await.unwrap();
+    writer.finish(RunState::Stopped, &serde_json::Value::Null).await.unwrap();
     assert_told_first(&config, commands, &["(upgrade)", "stopped half-way", "schema upgrade resume"]);
     assert_told_first(
         &config,

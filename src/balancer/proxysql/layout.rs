@@ -238,7 +238,7 @@ impl Tables {
     }
 
     /// One row of the drained node as it was `found`, with what people have changed since.
-    fn mended(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
+    fn repaired(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
         let of_node = || found.iter().filter(|was| was.server() == row.server());
         let Some(was) = of_node().find(|was| was.key() == row.key()).or_else(|| of_node().next()) else {
             return row.clone();
@@ -283,18 +283,18 @@ impl Tables {
 
     /// `mysql_servers` for the time after the drain.
     pub(super) fn returned_memory(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
-        let mend = |row: ServerRow| {
-            if row.server() == node { self.mended(&row, &found.memory, given) } else { row }
+        let repair = |row: ServerRow| {
+            if row.server() == node { self.repaired(&row, &found.memory, given) } else { row }
         };
-        self.settled(found, node).into_iter().map(mend).collect()
+        self.settled(found, node).into_iter().map(repair).collect()
     }
 
     /// What a LOAD has to publish so that `node` is back where it was `found`, with everybody else as they are now.
     pub(super) fn returned(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
-        let mend = |row: ServerRow| {
-            if row.server() == node { self.mended(&row, &found.runtime, given) } else { row }
+        let repair = |row: ServerRow| {
+            if row.server() == node { self.repaired(&row, &found.runtime, given) } else { row }
         };
-        let now: Vec<ServerRow> = self.in_force().into_iter().map(mend).collect();
+        let now: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
         let groups: Vec<&Group> = found.groups_of(node).filter(|group| self.groups.contains(group)).collect();
         let grouped = |row: &&ServerRow| groups.iter().any(|group| group.has(row.hostgroup));
         // A server that has fallen ill meanwhile stays where the monitor has put it.
@@ -320,7 +320,7 @@ impl Tables {
 
     /// Whether nothing of a drain is in force for `node`.
     pub(super) fn is_back(&self, found: &Tables, node: Server<'_>, given: &Given) -> bool {
-        self.of(node).all(|row| self.mended(row, &found.runtime, given) == *row)
+        self.of(node).all(|row| self.repaired(row, &found.runtime, given) == *row)
     }
 
     /// What a row means for new sessions.

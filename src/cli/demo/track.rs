@@ -161,12 +161,12 @@ mod tests {
 
     #[test]
     fn a_node_goes_through_its_phases() {
-        struct Nobody;
-        impl EventSink for Nobody {
+        struct NoSink;
+        impl EventSink for NoSink {
             fn event(&mut self, _: &Stamped) {}
         }
         let clock = Cell::new(0);
-        let mut track = Track::new(|| Duration::from_secs(clock.get()), Nobody);
+        let mut track = Track::new(|| Duration::from_secs(clock.get()), NoSink);
         let mut tell = |at: u64, event: Event| {
             clock.set(at);
             track.event(&Stamped { v: 1, ts: String::new(), run: String::new(), at: 0.0, event });

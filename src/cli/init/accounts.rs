@@ -38,10 +38,10 @@ impl Logins<'_> {
         consent: Consent,
     ) -> Result<Vec<(String, String)>, Failure> {
         let duties = [(Duty::Look, "defaults_file"), (Duty::Change, "change_defaults_file")];
-        let told: Vec<String> = duties.map(|(duty, _)| duty.grant(&account(duty.user(), self.host), servers)).into();
+        let grants: Vec<String> = duties.map(|(duty, _)| duty.grant(&account(duty.user(), self.host), servers)).into();
         let cluster = connector.cluster_name().await;
         consent.get(&Question {
-            page: &|_| format!("Two accounts are created, with passwords of their own:\n  {}", told.join("\n  ")),
+            page: &|_| format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  ")),
             cluster: &cluster,
             destroys: Vec::new(),
             accepted: false,

@@ -23,7 +23,7 @@ pub(super) struct Input {
     /// Where it is read from; `None` for standard input.
     pub(super) path: Option<PathBuf>,
     /// What is found in it is reported; of others only the tables matter that they leave.
-    pub(super) told: bool,
+    pub(super) checked: bool,
     /// It was named itself, not found in a folder.
     pub(super) named: bool,
     /// So many migrations beside it are no SQL either, and are not named.
@@ -41,7 +41,7 @@ impl Input {
             name: slashed(path),
             key: key(path, base),
             path: Some(path.to_owned()),
-            told: true,
+            checked: true,
             named: true,
             more: 0,
             for_tests: false,
@@ -52,7 +52,7 @@ impl Input {
     fn stdin(name: Option<&str>, base: &Path) -> Self {
         let key = name.map_or_else(|| "-".to_owned(), |name| key(Path::new(name), base));
         let name = name.unwrap_or("-").to_owned();
-        Self { name, key, path: None, told: true, named: true, more: 0, for_tests: false, may_have_run: false }
+        Self { name, key, path: None, checked: true, named: true, more: 0, for_tests: false, may_have_run: false }
     }
 
     /// The folder without links, and the file's own name in it, as git has it.
@@ -166,7 +166,7 @@ fn before(path: &Path, base: &Path) -> Result<Vec<Input>, Failure> {
     let folder = path.ancestors().nth(depth + 1).filter(|folder| !folder.as_os_str().is_empty());
     let mut found = search(folder.unwrap_or(Path::new(".")), base, Some(depth + 1))?;
     found.retain_mut(|input| {
-        (input.told, input.for_tests) = (false, false);
+        (input.checked, input.for_tests) = (false, false);
         migration::program(&input.name).is_none()
     });
     Ok(found)

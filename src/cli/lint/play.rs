@@ -80,7 +80,7 @@ pub(super) struct Manner<'m> {
 pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played, Failure> {
     let mut played = Played::default();
     leave_out(&mut inputs, manner.settings, &mut played.left_out);
-    let (histories, inputs) = until_told(inputs);
+    let (histories, inputs) = until_checked(inputs);
     let files = in_parallel(inputs, File::read)?.into_iter().collect::<Result<Vec<_>, _>>()?;
     let shown: Vec<Shown<'_>> = files.iter().map(|file| Shown { path: &file.input.key, signs: file.signs }).collect();
     let systems = migration::systems(&shown, &histories);
@@ -93,10 +93,10 @@ pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played,
             let Some(file) = files[step.file].take() else { continue };
             let open = file.input.path.is_some() && manner.settings.decides(&file.input.key).is_none();
             if let Some(system) = systems[step.file].filter(|_| open) {
-                *played.left_out.entry(system).or_default() += usize::from(file.input.told);
+                *played.left_out.entry(system).or_default() += usize::from(file.input.checked);
                 continue;
             }
-            let newest = step.newest || manner.changed && file.input.told;
+            let newest = step.newest || manner.changed && file.input.checked;
             jobs.push(Job { file, newest, relay: relays.len(), place });
             place += 1;
         }
@@ -125,7 +125,7 @@ pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played,
 fn leave_out(inputs: &mut Vec<Input>, settings: &Settings, left_out: &mut BTreeMap<&'static str, usize>) {
     let replaced = migration::replaced(&inputs.iter().map(|input| input.key.as_str()).collect::<Vec<_>>());
     let mut replaced = replaced.into_iter();
-    let mut leave = |input: &Input, why: &'static str| *left_out.entry(why).or_default() += usize::from(input.told);
+    let mut leave = |input: &Input, why: &'static str| *left_out.entry(why).or_default() += usize::from(input.checked);
     inputs.retain(|input| {
         let replaced = replaced.next().flatten();
         let decided = settings.decides(&input.key);
@@ -146,18 +146,18 @@ fn leave_out(inputs: &mut Vec<Input>, settings: &Settings, left_out: &mut BTreeM
 }
 
 /// The histories without what comes after the last file to check.
-fn until_told(mut inputs: Vec<Input>) -> (Vec<Vec<Step>>, Vec<Input>) {
+fn until_checked(mut inputs: Vec<Input>) -> (Vec<Vec<Step>>, Vec<Input>) {
     let order = |inputs: &[Input]| {
         let names: Vec<&str> = inputs.iter().map(|input| input.name.as_str()).collect();
         migration::histories(&names)
     };
     let histories = order(&inputs);
-    if inputs.iter().all(|input| input.told) {
+    if inputs.iter().all(|input| input.checked) {
         return (histories, inputs);
     }
     let mut needed = vec![false; inputs.len()];
     for steps in &histories {
-        let last = steps.iter().rposition(|step| inputs[step.file].told).map_or(0, |last| last + 1);
+        let last = steps.iter().rposition(|step| inputs[step.file].checked).map_or(0, |last| last + 1);
         steps[..last].iter().for_each(|step| needed[step.file] = true);
     }
     let mut needed = needed.into_iter();
@@ -198,7 +198,7 @@ fn one(job: Job, relays: &[Relay], manner: Manner<'_>) -> Result<Outcome, Failur
     let Manner { context, settings, fixing, .. } = manner;
     let File { input, mut text, exact, .. } = job.file;
     let mut turn = Turn { relay: &relays[job.relay], place: job.place, over: false };
-    if !input.told {
+    if !input.checked {
         pass(&input.key, &text, context, &mut |follow| turn.take(|history| follow(history)));
         return Ok(Outcome::Past);
     }

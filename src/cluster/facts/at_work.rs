@@ -255,7 +255,7 @@ fn tables(rows: &Rows) -> Result<OpenTables, ClusterError> {
 }
 
 /// What the threads and locks mean for a schema change.
-pub(super) struct Told {
+pub(super) struct SessionFacts {
     pub(super) replicas: Seen<Vec<Replica>>,
     pub(super) blockers: Seen<Vec<Blocker>>,
     pub(super) lock_holders: Seen<()>,
@@ -272,12 +272,12 @@ pub(super) fn tell(
     locks: &Seen<Vec<Lock>>,
     open: Seen<OpenTables>,
     glance: &Glance,
-) -> Told {
+) -> SessionFacts {
     let lock_holders = locks.as_ref().map(|_| ()).map_err(Clone::clone);
     let people = match people {
         Ok(people) => people,
         Err(why) => {
-            return Told {
+            return SessionFacts {
                 replicas: Err(why.clone()),
                 blockers: Err(why.clone()),
                 lock_holders,
@@ -317,7 +317,7 @@ pub(super) fn tell(
     let names = |open: &OpenTables| open.0.iter().map(|(database, table)| format!("{database}.{table}")).collect();
     let at_rest = open.as_ref().ok().filter(|_| !busy && locks.is_err()).map(names).unwrap_or_default();
     let in_use = open.as_ref().ok().filter(|_| busy && locks.is_err()).map(names).unwrap_or_default();
-    Told {
+    SessionFacts {
         replicas: Ok(replicas),
         blockers: open.map(|_| blockers(people, locks, at_rest, glance)),
         lock_holders,
@@ -408,7 +408,7 @@ fn blockers(people: &[Thread], locks: &Seen<Vec<Lock>>, at_rest: Vec<String>, gl
         if !blockers.iter().any(|blocker| blocker.table.as_ref() == Some(&name)) {
             blockers.push(Blocker {
                 thread_id: None,
-                who: "a session that is not at work".to_owned(),
+                who: "an idle session".to_owned(),
                 what: "LOCK TABLES".to_owned(),
                 table: Some(name),
             });
@@ -454,17 +454,17 @@ mod tests {
     #[test]
     fn a_table_in_use_that_nobody_uses_is_locked() {
         let people = Ok(vec![thread(1, "system user", "Sleep", None), thread(7, "app", "Sleep", None)]);
-        let told = tell(&people, &no_plugin(), open(&["t"]), &quiet());
-        assert_eq!(told.blockers.unwrap()[0].table.as_deref(), Some("app.t"));
+        let found = tell(&people, &no_plugin(), open(&["t"]), &quiet());
+        assert_eq!(found.blockers.unwrap()[0].table.as_deref(), Some("app.t"));
         // Write sets that came in, an applier inside of one, or anybody's statement explain it.
         assert_eq!(tell(&people, &no_plugin(), open(&["t"]), &busy()).blockers.unwrap(), []);
         let mut applier = thread(1, "system user", "Sleep", None);
         applier.state = "Write_rows_log_event::write_row(3) on table `t`".into();
         for busy in [applier, thread(7, "app", "Query", Some("call p()"))] {
-            let told = tell(&Ok(vec![busy]), &no_plugin(), open(&["t"]), &quiet());
-            assert_eq!(told.blockers.unwrap(), []);
+            let found = tell(&Ok(vec![busy]), &no_plugin(), open(&["t"]), &quiet());
+            assert_eq!(found.blockers.unwrap(), []);
             // But it may still be locked.
-            assert_eq!(told.in_use, ["app.t"]);
+            assert_eq!(found.in_use, ["app.t"]);
         }
         assert!(tell(&people, &no_plugin(), open(&["t"]), &quiet()).lock_holders.is_err());
     }
@@ -480,14 +480,14 @@ mod tests {
         client.state = applier.state.clone();
         let people = Ok(vec![applier, client]);
         let still = Glance { busy: true, waiting: [2, 7].into() };
-        let told = tell(&people, &no_plugin(), open(&[]), &still);
-        assert_eq!(told.blockers.unwrap()[0].who, "somebody");
-        assert_eq!(told.activity.unwrap()[0].waits_for.as_deref(), Some("Waiting for table metadata lock"));
+        let found = tell(&people, &no_plugin(), open(&[]), &still);
+        assert_eq!(found.blockers.unwrap()[0].who, "somebody");
+        assert_eq!(found.activity.unwrap()[0].waits_for.as_deref(), Some("Waiting for table metadata lock"));
         // A wait that is over is none; and the plugin names the holder.
-        let told = tell(&people, &no_plugin(), open(&[]), &busy());
-        assert_eq!((told.blockers.unwrap().len(), &told.activity.unwrap()[0].waits_for), (0, &None));
-        let told = tell(&people, &Ok(Vec::new()), open(&[]), &still);
-        assert_eq!((told.blockers.unwrap().len(), told.lock_holders, told.in_use.len()), (0, Ok(()), 0));
+        let found = tell(&people, &no_plugin(), open(&[]), &busy());
+        assert_eq!((found.blockers.unwrap().len(), &found.activity.unwrap()[0].waits_for), (0, &None));
+        let found = tell(&people, &Ok(Vec::new()), open(&[]), &still);
+        assert_eq!((found.blockers.unwrap().len(), found.lock_holders, found.in_use.len()), (0, Ok(()), 0));
     }
 
     #[test]
@@ -504,8 +504,8 @@ mod tests {
             lock(8, "MDL_SHARED_WRITE", "Table metadata lock", Some("app.t")),
             lock(8, "MDL_BACKUP_TRANS_DML", "Backup lock", None),
         ]);
-        let told = tell(&people, &locks, open(&[]), &quiet());
-        let blockers = told.blockers.unwrap();
+        let found = tell(&people, &locks, open(&[]), &quiet());
+        let blockers = found.blockers.unwrap();
         assert_eq!(blockers.len(), 1);
         assert_eq!((blockers[0].thread_id, blockers[0].who.as_str()), (Some(7), "backup@h:1"));
     }
@@ -517,16 +517,16 @@ mod tests {
             thread(2, "repl", "Binlog Dump", None),
             thread(3, "app", "Sleep", None),
         ]);
-        let told = tell(&people, &no_plugin(), open(&[]), &quiet());
-        assert_eq!(told.client_sessions, Ok(1));
-        assert_eq!(told.replicas.unwrap()[0].user, "repl");
-        assert!(told.activity.unwrap().is_empty());
+        let found = tell(&people, &no_plugin(), open(&[]), &quiet());
+        assert_eq!(found.client_sessions, Ok(1));
+        assert_eq!(found.replicas.unwrap()[0].user, "repl");
+        assert!(found.activity.unwrap().is_empty());
     }
 
     #[test]
     fn without_the_process_privilege_nothing_is_taken_for_quiet() {
         let people = Err(Unseen { why: "denied".into(), grant: Some("GRANT PROCESS ON *.* TO CURRENT_USER".into()) });
-        let told = tell(&people, &no_plugin(), open(&[]), &quiet());
-        assert!(told.blockers.is_err() && told.activity.is_err() && told.client_sessions.is_err());
+        let found = tell(&people, &no_plugin(), open(&[]), &quiet());
+        assert!(found.blockers.is_err() && found.activity.is_err() && found.client_sessions.is_err());
     }
 }

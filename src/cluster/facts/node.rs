@@ -179,17 +179,17 @@ pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<N
     if !glance.busy && open.as_ref().is_ok_and(|tables| !tables.is_empty()) {
         glance.busy = at_work::glance(session).await?.busy;
     }
-    let told = at_work::tell(&people, &locks, open, &glance);
+    let sessions = at_work::tell(&people, &locks, open, &glance);
     Ok(NodeFacts {
         rates,
-        replicas: told.replicas,
-        blockers: told.blockers,
-        lock_holders: told.lock_holders,
-        in_use: told.in_use,
-        activity: told.activity,
-        client_sessions: told.client_sessions,
-        idle: told.idle,
-        follows: told.follows,
+        replicas: sessions.replicas,
+        blockers: sessions.blockers,
+        lock_holders: sessions.lock_holders,
+        in_use: sessions.in_use,
+        activity: sessions.activity,
+        client_sessions: sessions.client_sessions,
+        idle: sessions.idle,
+        follows: sessions.follows,
         disk_free,
         privileges,
         grants,

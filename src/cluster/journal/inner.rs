@@ -3,9 +3,10 @@
 
 use serde_json::Value;
 
-use super::{Journal, NewRun, RunRow, WriteError};
+use super::{Journal, NewRun, RunRow, WriteError, word};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, quote_text};
+use crate::run::{RunKind, RunState};
 
 impl Journal {
     /// Begins a run in the name of whoever holds the lease with this token. From then on the lease names that run.
@@ -17,7 +18,7 @@ impl Journal {
             "INSERT IGNORE INTO {db}.run (id, kind, state, title, plan, holder, token, started) SELECT {run}, {}, 'running', {}, {}, \
              {}, {token}, UTC_TIMESTAMP(6) FROM {db}.lease WHERE name = 'cluster' AND token = {token}; UPDATE {db}.lease SET run = \
              {run} WHERE name = 'cluster' AND token = {token}",
-            quote_text(new.kind),
+            word(new.kind),
             quote_text(&new.title),
             quote_text(&new.plan.to_string()),
             quote_text(&Holder::this().to_string()),
@@ -35,13 +36,13 @@ impl Journal {
         &mut self,
         token: u64,
         (run, around): (&str, &str),
-        state: &str,
+        state: RunState,
         summary: &Value,
     ) -> Result<(), WriteError> {
         let sql = format!(
             "UPDATE {db}.run SET state = {}, summary = {}, ended = UTC_TIMESTAMP(6) WHERE id = {} AND token = {token}; UPDATE \
              {db}.lease SET run = {} WHERE name = 'cluster' AND token = {token}",
-            quote_text(state),
+            word(state),
             quote_text(&summary.to_string()),
             quote_text(run),
             quote_text(around),
@@ -65,7 +66,7 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn like(&mut self, kind: &str, title: &str, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
+    pub async fn like(&mut self, kind: RunKind, title: &str, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         self.runs(limit, &format!("AND title = {}", quote_text(title)), Some(kind)).await
     }
 }

@@ -1,5 +1,6 @@
 //! Operations as a plan prints them: one object a clause, in order.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -8,14 +9,31 @@ use super::{
 };
 use crate::sql::Span;
 
+/// One clause as a plan prints it: `{"op": "add_column", "name": "n"}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClauseSummary {
+    /// What it does, in a word.
+    pub op: String,
+    /// What it says besides. It is printed, and nothing decides by it.
+    #[serde(flatten)]
+    details: Map<String, Value>,
+}
+
+impl ClauseSummary {
+    /// Removes the details that may hold a secret: all but the name.
+    pub(crate) fn hide_details(&mut self) {
+        self.details.retain(|key, _| key == "name");
+    }
+}
+
 impl Statement {
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`. `text` is the text that was parsed. What
     /// was not understood is `{"op": "opaque", "text": ".."}`. Statements without clauses have no entry.
-    pub fn operations_json(&self, text: &str) -> Vec<Value> {
+    pub fn clause_summaries(&self, text: &str) -> Vec<ClauseSummary> {
         let opaque = |spans: &[Span]| spans.iter().map(|span| opaque(span.of(text))).collect::<Vec<_>>();
         match &self.body {
             Body::AlterTable(alter) => {
-                alter.clauses.iter().map(|clause| clause.operation.json(clause.span, text)).collect()
+                alter.clauses.iter().map(|clause| clause.operation.summary(clause.span, text)).collect()
             }
             Body::CreateIndex(create) => {
                 let mut all = vec![add_key(&create.key)];
@@ -23,14 +41,15 @@ impl Statement {
                 all
             }
             Body::DropIndex(drop) => {
-                let mut all = vec![json!({"op": "drop_index", "name": drop.name.value})];
+                let mut all = vec![op("drop_index", &[("name", json!(drop.name.value))])];
                 all.extend(opaque(&drop.unknown));
                 all
             }
             Body::RenameTable { renames, .. } => renames
                 .iter()
                 .map(|rename| {
-                    json!({"op": "rename_table", "from": rename.from.qualified(None), "to": rename.to.qualified(None)})
+                    let [from, to] = [&rename.from, &rename.to].map(|name| name.qualified(None).into());
+                    op("rename_table", &[("from", from), ("to", to)])
                 })
                 .collect(),
             Body::CreateTable(create) => opaque(&create.unknown),
@@ -40,21 +59,20 @@ impl Statement {
     }
 }
 
-fn opaque(text: &str) -> Value {
-    json!({"op": "opaque", "text": text})
+fn opaque(text: &str) -> ClauseSummary {
+    op("opaque", &[("text", text.into())])
 }
 
 /// An operation's name and its fields; fields that hold nothing are left out.
-fn op(name: &str, fields: &[(&str, Value)]) -> Value {
-    let mut map = Map::new();
-    map.insert("op".to_owned(), name.into());
+fn op(name: &str, fields: &[(&str, Value)]) -> ClauseSummary {
+    let mut details = Map::new();
     for (key, value) in fields {
         let nothing = value.is_null() || *value == json!(false) || value.as_array().is_some_and(Vec::is_empty);
         if !nothing {
-            map.insert((*key).to_owned(), value.clone());
+            details.insert((*key).to_owned(), value.clone());
         }
     }
-    Value::Object(map)
+    ClauseSummary { op: name.to_owned(), details }
 }
 
 fn position(position: Option<&ColumnPosition>) -> (&'static str, Value) {
@@ -70,7 +88,7 @@ fn data_type(column: &ColumnDef, text: &str) -> (&'static str, Value) {
     ("type", column.data_type.span.of(text).into())
 }
 
-fn add_key(key: &KeyDef) -> Value {
+fn add_key(key: &KeyDef) -> ClauseSummary {
     let name = match key.key_type {
         KeyType::Primary => "add_primary_key",
         KeyType::Unique => "add_unique",
@@ -90,7 +108,7 @@ fn add_key(key: &KeyDef) -> Value {
     )
 }
 
-fn add_foreign_key(key: &ForeignKeyDef) -> Value {
+fn add_foreign_key(key: &ForeignKeyDef) -> ClauseSummary {
     let columns: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
     op(
         "add_foreign_key",
@@ -124,7 +142,7 @@ fn partition_names(which: &PartitionNames) -> Value {
 }
 
 impl PartitionOp {
-    fn json(&self) -> Value {
+    fn summary(&self) -> ClauseSummary {
         let on = |name: &str, which: &PartitionNames| op(name, &[("partitions", partition_names(which))]);
         match self {
             Self::Add { if_not_exists, partitions, count } => op(
@@ -181,7 +199,7 @@ impl PartitionOp {
 
 impl Operation {
     /// The operation's entry in a plan. `span` is its clause's, `text` the statement's.
-    pub fn json(&self, span: Span, text: &str) -> Value {
+    pub fn summary(&self, span: Span, text: &str) -> ClauseSummary {
         let exists = |if_exists: bool| ("if_exists", Value::from(if_exists));
         let name = |name: &super::Ident| ("name", Value::from(name.value.clone()));
         let pair = |from: &super::Ident, to: &super::Ident| {
@@ -277,7 +295,7 @@ impl Operation {
                 op("partition_by", &[("partitions", names(&by.partitions)), ("count", json!(by.count))])
             }
             Self::RemovePartitioning => op("remove_partitioning", &[]),
-            Self::Partition(partition) => partition.json(),
+            Self::Partition(partition) => partition.summary(),
             Self::Opaque => opaque(span.of(text)),
         }
     }

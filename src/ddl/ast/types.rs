@@ -127,3 +127,23 @@ pub struct DataType {
     /// kept them once.
     pub old_format: bool,
 }
+
+impl DataType {
+    /// A type without numbers and attributes.
+    pub(in crate::ddl) fn bare(name: TypeName, span: Span) -> Self {
+        Self {
+            span,
+            name,
+            length: None,
+            decimals: None,
+            unsigned: false,
+            zerofill: false,
+            charset: None,
+            collation: None,
+            binary: false,
+            members: Vec::new(),
+            srid: None,
+            old_format: false,
+        }
+    }
+}

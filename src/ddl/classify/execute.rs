@@ -21,18 +21,15 @@ pub(super) enum Place {
 
 /// Puts the clauses in where the statement takes them.
 pub(super) fn with_guard(text: &str, place: Place, guard: &Guard) -> String {
-    let mut clauses = Vec::new();
-    clauses.extend(guard.algorithm.map(|algorithm| format!("ALGORITHM={}", algorithm.keyword())));
-    clauses.extend(guard.lock.map(|lock| format!("LOCK={}", lock.keyword())));
-    let (at, added) = match place {
-        Place::After(append) if append.comma => (append.at, format!(", {}", clauses.join(", "))),
-        Place::After(append) => (append.at, format!(" {}", clauses.join(" "))),
-        Place::Before(at) => (at, format!("{}, ", clauses.join(", "))),
+    let algorithm = guard.algorithm.map(|algorithm| ("ALGORITHM=", algorithm.keyword()));
+    let clauses = algorithm.into_iter().chain(guard.lock.map(|lock| ("LOCK=", lock.keyword())));
+    let (at, before, after) = match place {
+        Place::After(append) => (append.at, if append.comma { ", " } else { " " }, ""),
+        Place::Before(at) => (at, "", ", "),
     };
-    match text.split_at_checked(at as usize) {
-        Some((head, tail)) if !clauses.is_empty() => format!("{head}{added}{tail}"),
-        _ => text.to_owned(),
-    }
+    let Some((head, tail)) = text.split_at_checked(at as usize) else { return text.to_owned() };
+    let added = clauses.flat_map(|(name, value)| [before, name, value, after]);
+    [head].into_iter().chain(added).chain([tail]).collect::<Vec<_>>().concat()
 }
 
 /// Where more clauses can be written in an ALTER TABLE.

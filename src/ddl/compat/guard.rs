@@ -314,11 +314,11 @@ pub(super) fn check(check: &Check, before: &Table, after: &Table, dialect: Diale
             matches!(key.on_delete, SetNull | SetDefault) || matches!(key.on_update, Cascade | SetNull | SetDefault)
         })
     };
-    let told = |id: &_| {
+    let is_named = |id: &_| {
         let (old, new) = (before.column_by_id(*id)?, after.column_by_id(*id)?);
         (is_written(old, new) && !by_parents(id)).then_some(())
     };
-    check.columns.iter().map(told).collect::<Option<Vec<()>>>()?;
+    check.columns.iter().map(is_named).collect::<Option<Vec<()>>>()?;
     let text = of_new(&check.text, after, dialect)?;
     Some(vec![Guard::Refuse { when: format!("NOT ({text})"), fault: Fault::Check(check.name.clone()), late: false }])
 }
@@ -332,7 +332,7 @@ fn of_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
         at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(mark))
     };
     let grammar = tokens.iter().any(|token| UNITS.iter().any(|unit| token.is_word(text, unit)));
-    let mut told = String::with_capacity(text.len() + 32);
+    let mut rewritten = String::with_capacity(text.len() + 32);
     let mut from = 0;
     for (at, token) in tokens.iter().enumerate() {
         if !matches!(token.kind, TokenKind::Word | TokenKind::Quoted) || is_punct(Some(at + 1), b'(') {
@@ -350,10 +350,10 @@ fn of_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
         if token.kind == TokenKind::Word && (grammar || literal) {
             return None;
         }
-        told.push_str(&text[from..token.span.start as usize]);
-        told.push_str(&format!("NEW.{}", quote(&name)));
+        rewritten.push_str(&text[from..token.span.start as usize]);
+        rewritten.push_str(&format!("NEW.{}", quote(&name)));
         from = token.span.end as usize;
     }
-    told.push_str(&text[from..]);
-    Some(told)
+    rewritten.push_str(&text[from..]);
+    Some(rewritten)
 }

@@ -257,6 +257,22 @@ pub enum Fact {
 pub struct FactSet(u128);
 
 impl FactSet {
+    pub(super) const EMPTY: Self = Self(0);
+
+    pub(super) const fn of(mut facts: &[Fact]) -> Self {
+        let mut set = Self::EMPTY;
+        while let [first, rest @ ..] = facts {
+            set.insert(*first);
+            facts = rest;
+        }
+        set
+    }
+
+    /// The facts that are in both.
+    pub(super) const fn common(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
     /// Adds one.
     pub const fn insert(&mut self, fact: Fact) {
         self.0 |= 1 << fact as u8;
@@ -271,8 +287,8 @@ impl FactSet {
 /// What is known of a statement on a table: facts that hold, and facts that may hold because something is not known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Known {
-    holds: FactSet,
-    possible: FactSet,
+    pub(super) holds: FactSet,
+    pub(super) possible: FactSet,
 }
 
 impl Known {

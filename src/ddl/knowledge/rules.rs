@@ -7,7 +7,7 @@
 //! named), "D" the manual (page named), with the MDEV of the change where there is one.
 
 use super::Fact::{self, *};
-use super::Known;
+use super::facts::{FactSet, Known};
 use crate::ddl::{Algorithm, Lock};
 use crate::sql::ServerVersion;
 
@@ -47,11 +47,11 @@ pub struct Rule<T: 'static> {
     /// Kebab case, stable; the code of the reason that a plan shows.
     pub code: &'static str,
     /// All of these hold.
-    pub all: &'static [Fact],
+    pub all: FactSet,
     /// At least one of these holds, where any is named.
-    pub any: &'static [Fact],
+    pub any: FactSet,
     /// None of these holds.
-    pub none: &'static [Fact],
+    pub none: FactSet,
     /// Where the rule holds.
     pub versions: Versions,
     /// What follows.
@@ -69,16 +69,25 @@ const fn rule<T: Copy>(
     text: &'static str,
     source: &'static str,
 ) -> Rule<T> {
-    Rule { code, all, any: &[], none: &[], versions: ALWAYS, then, text, source }
+    Rule {
+        code,
+        all: FactSet::of(all),
+        any: FactSet::EMPTY,
+        none: FactSet::EMPTY,
+        versions: ALWAYS,
+        then,
+        text,
+        source,
+    }
 }
 
 impl<T: Copy> Rule<T> {
     const fn one_of(self, any: &'static [Fact]) -> Self {
-        Self { any, ..self }
+        Self { any: FactSet::of(any), ..self }
     }
 
     const fn unless(self, none: &'static [Fact]) -> Self {
-        Self { none, ..self }
+        Self { none: FactSet::of(none), ..self }
     }
 
     const fn versions(self, versions: Versions) -> Self {
@@ -87,18 +96,19 @@ impl<T: Copy> Rule<T> {
 
     /// Whether the rule holds for certain on `version`.
     pub fn holds(&self, known: Known, version: ServerVersion) -> bool {
-        self.versions.hold(version)
-            && self.all.iter().all(|fact| known.holds(*fact))
-            && (self.any.is_empty() || self.any.iter().any(|fact| known.holds(*fact)))
-            && !self.none.iter().any(|fact| known.possible(*fact))
+        self.applies(known.holds, known.possible, version)
     }
 
     /// Whether the rule may hold on `version`, because something is not known.
     pub fn possible(&self, known: Known, version: ServerVersion) -> bool {
-        self.versions.hold(version)
-            && self.all.iter().all(|fact| known.possible(*fact))
-            && (self.any.is_empty() || self.any.iter().any(|fact| known.possible(*fact)))
-            && !self.none.iter().any(|fact| known.holds(*fact))
+        self.applies(known.possible, known.holds, version)
+    }
+
+    fn applies(&self, given: FactSet, against: FactSet, version: ServerVersion) -> bool {
+        given.common(self.all) == self.all
+            && (self.any == FactSet::EMPTY || given.common(self.any) != FactSet::EMPTY)
+            && against.common(self.none) == FactSet::EMPTY
+            && self.versions.hold(version)
     }
 }
 

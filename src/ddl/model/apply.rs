@@ -130,10 +130,10 @@ impl Catalog {
     fn home(&mut self, name: &ObjectName, database: Option<&str>) -> &mut Database {
         let database = name.database_or(database).unwrap_or_default();
         let database = self.fold(database).into_owned();
-        let object = self.fold(&name.name.value).into_owned();
+        let object = self.fold(&name.name.value);
+        let holds = |home: &str| self.databases.get(home).is_some_and(|home| home.objects.contains_key(&*object));
         // A dump without USE has its tables under no name; they are wherever they were found.
-        let elsewhere = !self.databases.get(&database).is_some_and(|database| database.objects.contains_key(&object))
-            && self.databases.get("").is_some_and(|database| database.objects.contains_key(&object));
+        let elsewhere = !database.is_empty() && !holds(&database) && holds("");
         self.databases.entry(if elsewhere { String::new() } else { database }).or_default()
     }
 
@@ -249,13 +249,13 @@ impl Catalog {
             self.forget(name, database);
             return Applied::default();
         }
-        let unknown = self.table(name.database_or(database), &name.name.value) == Lookup::Unknown;
+        let unknown = || self.table(name.database_or(database), &name.name.value) == Lookup::Unknown;
         let (charset, collation) = self.charset(name.database_or(database));
         let inherited = (charset.as_deref(), collation.as_deref());
         let mut table = Table::build(create, text, database, inherited, &self.settings);
         let home = name.database_or(database).and_then(|name| self.databases.get(&*self.fold(name)));
         let named = create.options.iter().any(|option| matches!(option.name.as_str(), "charset" | "collate"));
-        table.supposed = create.if_not_exists && !create.temporary && unknown;
+        table.supposed = create.if_not_exists && !create.temporary && unknown();
         table.charset_assumed =
             self.settings.charset_assumed && !named && home.is_none_or(|database| database.charset.is_none());
         let before = if create.or_replace { self.known(name, database) } else { None };

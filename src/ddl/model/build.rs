@@ -197,6 +197,9 @@ impl Table {
 
     /// The keys that a column definition makes.
     pub(super) fn pend_column_keys<'a>(&self, def: &'a ColumnDef, pending: &mut Vec<(u32, PendingKey<'a>)>) {
+        if def.key.is_none() && def.references.is_none() {
+            return;
+        }
         let Some(column) = self.column(&def.name.value) else { return };
         if let Some(key) = def.key {
             pending.push((def.span.start, PendingKey::Column(column.id, key)));
@@ -268,10 +271,13 @@ impl Table {
 
     /// The checks of a column definition; JSON brings one of its own.
     pub(super) fn add_column_checks(&mut self, def: &ColumnDef, text: &str) {
+        if def.check.is_none() && def.data_type.name != TypeName::Json {
+            return;
+        }
         let Some(column) = self.column(&def.name.value).map(|column| column.id) else { return };
         if let Some(check) = &def.check {
             self.add_check(check, Some(column), text);
-        } else if def.data_type.name == TypeName::Json {
+        } else {
             let name = def.name.value.clone();
             let text = json_check(&name);
             self.checks.push(Check { name, text, columns: vec![column], column: Some(column) });

@@ -139,10 +139,10 @@ impl Catalog {
         let database = database.or(self.default_database.as_deref()).unwrap_or_default();
         let name = self.fold(name);
         let named = self.databases.get(&*self.fold(database));
-        let object = named
-            .and_then(|database| database.objects.get(&*name))
-            .or_else(|| self.databases.get("").and_then(|database| database.objects.get(&*name)))
-            .or_else(|| self.only_one(database, &name));
+        let object = named.and_then(|database| database.objects.get(&*name)).or_else(|| match database {
+            "" => self.only_one(&name),
+            _ => self.databases.get("")?.objects.get(&*name),
+        });
         match object {
             Some(Object::Table(table)) => Lookup::Known(table),
             Some(Object::View) => Lookup::View,
@@ -196,8 +196,8 @@ impl Catalog {
         // A dump has triggers unless they are left out, and routines and events only where they are asked for.
         let first = (kind.name(), String::new());
         let mut next = homes.filter_map(|home| home.programs.range(&first..).next());
-        let told = kind == Kind::CreateTrigger || next.any(|(of, _)| *of == kind.name());
-        (told && self.holds_all_of(database)).then_some(false)
+        let dumped = kind == Kind::CreateTrigger || next.any(|(of, _)| *of == kind.name());
+        (dumped && self.holds_all_of(database)).then_some(false)
     }
 
     /// What these names stand for, to be put back.
@@ -206,7 +206,8 @@ impl Catalog {
         for name in names {
             let database = name.database_or(database).unwrap_or_default();
             let object = self.fold(&name.name.value).into_owned();
-            for home in [self.fold(database).into_owned(), String::new()] {
+            let unnamed = (!database.is_empty()).then(String::new);
+            for home in [self.fold(database).into_owned()].into_iter().chain(unnamed) {
                 let there = self.databases.get(&home);
                 let was =
                     there.map(|there| ([there.complete, there.lost_triggers], there.objects.get(&object).cloned()));
@@ -234,11 +235,9 @@ impl Catalog {
     }
 
     /// Without any database in the question, a name that stands in one database only is meant.
-    fn only_one(&self, database: &str, name: &str) -> Option<&Object> {
-        if !database.is_empty() {
-            return None;
-        }
-        let mut found = self.databases.values().filter_map(|database| database.objects.get(name));
+    fn only_one(&self, name: &str) -> Option<&Object> {
+        let named = self.databases.iter().filter(|(database, _)| !database.is_empty());
+        let mut found = named.filter_map(|(_, database)| database.objects.get(name));
         let first = found.next()?;
         found.next().is_none().then_some(first)
     }

@@ -333,6 +333,7 @@ impl Table {
 }
 
 /// Whether two names of columns, keys or constraints are the same to the server: it compares them without case.
+#[inline]
 pub(crate) fn same_name(a: &str, b: &str) -> bool {
     // Tables may have thousands of columns, and most of their names differ at the end.
     if let (Some(a), Some(b)) = (a.as_bytes().last(), b.as_bytes().last())

@@ -175,18 +175,5 @@ impl Cursor<'_> {
 
 /// The type of a column that has none written: a row start or end in some dumps.
 fn untyped(at: u32) -> DataType {
-    DataType {
-        span: Span::new(at, at),
-        name: TypeName::Other(String::new()),
-        length: None,
-        decimals: None,
-        unsigned: false,
-        zerofill: false,
-        charset: None,
-        collation: None,
-        binary: false,
-        members: Vec::new(),
-        srid: None,
-        old_format: false,
-    }
+    DataType::bare(TypeName::Other(String::new()), Span::new(at, at))
 }

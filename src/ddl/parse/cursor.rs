@@ -70,19 +70,25 @@ impl<'a> Cursor<'a> {
     }
 
     /// Whether the next token is this keyword.
+    #[inline]
     pub(super) fn is(&self, word: &str) -> bool {
-        self.word(0).eq_ignore_ascii_case(word)
+        self.is_at(0, word)
+    }
+
+    #[inline]
+    fn is_at(&self, ahead: usize, word: &str) -> bool {
+        self.peek(ahead).is_some_and(|token| token.is_word(self.text, word))
     }
 
     /// Whether the next token is one of these keywords.
     pub(super) fn is_any(&self, words: &[&str]) -> bool {
-        let next = self.word(0);
-        !next.is_empty() && words.iter().any(|word| next.eq_ignore_ascii_case(word))
+        self.peek(0).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
     }
 
     /// Whether the next tokens are these keywords.
+    #[inline]
     pub(super) fn are(&self, words: &[&str]) -> bool {
-        words.iter().enumerate().all(|(ahead, word)| self.word(ahead).eq_ignore_ascii_case(word))
+        words.iter().enumerate().all(|(ahead, word)| self.is_at(ahead, word))
     }
 
     /// Reads a keyword if it is the next token.

@@ -25,11 +25,11 @@ impl Cursor<'_> {
     /// Whether a key, a constraint or a period begins here, and no column.
     pub(super) fn is_element(&self) -> bool {
         self.is_any(&["INDEX", "KEY", "UNIQUE", "PRIMARY", "FULLTEXT", "SPATIAL", "FOREIGN", "CONSTRAINT", "CHECK"])
-            || self.is("VECTOR") && (self.dialect.version >= VECTOR_IS_RESERVED || self.is_index_behind())
+            || self.is("VECTOR") && (self.dialect.version >= VECTOR_IS_RESERVED || self.index_follows())
             || self.are(&["PERIOD", "FOR"])
     }
 
-    fn is_index_behind(&self) -> bool {
+    fn index_follows(&self) -> bool {
         INDEX.iter().any(|word| self.word(1).eq_ignore_ascii_case(word))
     }
 
@@ -109,7 +109,7 @@ impl Cursor<'_> {
         let if_not_exists = self.if_not_exists();
         let mut name = None;
         // A key may be called `using` or `type` too; what follows decides.
-        let using = self.is_any(&["USING", "TYPE"]) && !self.punct_at(1, b'(') && !self.is_using_behind_name();
+        let using = self.is_any(&["USING", "TYPE"]) && !self.punct_at(1, b'(') && !self.is_using_after_name();
         if !self.is_punct(b'(') && !using {
             name = Some(self.ident()?);
         }
@@ -123,7 +123,7 @@ impl Cursor<'_> {
         Some(KeyDef { span, key_type, constraint: None, name, if_not_exists, parts, without_overlaps, options })
     }
 
-    fn is_using_behind_name(&self) -> bool {
+    fn is_using_after_name(&self) -> bool {
         ["USING", "TYPE"].iter().any(|word| self.word(1).eq_ignore_ascii_case(word))
     }
 

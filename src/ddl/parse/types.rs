@@ -80,20 +80,7 @@ impl Cursor<'_> {
             self.bump();
             self.bump();
         }
-        let mut data_type = DataType {
-            span: Span::default(),
-            name: TypeName::Int,
-            length: None,
-            decimals: None,
-            unsigned: false,
-            zerofill: false,
-            charset: None,
-            collation: None,
-            binary: false,
-            members: Vec::new(),
-            srid: None,
-            old_format: false,
-        };
+        let mut data_type = DataType::bare(TypeName::Int, Span::default());
         data_type.name = self.type_name(&mut data_type)?;
         if oracle {
             match data_type.name {

@@ -19,7 +19,7 @@ struct Child<'a> {
 
 impl Child<'_> {
     /// How the message calls it, with the statement that removes it.
-    fn told(&self, scene: &Scene<'_>) -> String {
+    fn label(&self, scene: &Scene<'_>) -> String {
         let table = name(scene, self.table);
         format!("`{}` of {table}", self.key.name)
     }
@@ -91,7 +91,7 @@ pub(super) fn in_the_way(scene: &Scene<'_>) -> Vec<Refusal> {
             let text = format!(
                 "{} cannot be {verb}: the foreign key {} refers to it. First: {}",
                 name.qualified(scene.database),
-                child.told(scene),
+                child.label(scene),
                 child.drop(scene)
             );
             found.push(Refusal::fit(name.span(), text));
@@ -460,18 +460,18 @@ impl Change<'_> {
 
     /// What a foreign key has against the change of its columns in this table, as the child or as the parent.
     fn against(&self, child: &Child<'_>, ids: &[ColumnId], own: bool) -> Option<String> {
-        let told = child.told(self.scene);
+        let label = child.label(self.scene);
         let way = child.drop(self.scene);
         let checked = self.scene.profile.foreign_key_checks;
         for id in ids {
             let old = self.before.column_by_id(*id)?;
             let Some(new) = self.after.column_by_id(*id) else {
-                return Some(format!("`{}` belongs to the foreign key {told}. First: {way}", old.name));
+                return Some(format!("`{}` belongs to the foreign key {label}. First: {way}", old.name));
             };
             let nulls = [child.key.on_delete, child.key.on_update].contains(&ReferentialAction::SetNull);
             if own && nulls && old.nullable && !new.nullable {
                 return Some(format!(
-                    "`{}` cannot be NOT NULL: the foreign key {told} sets it to NULL. First: {way}",
+                    "`{}` cannot be NOT NULL: the foreign key {label} sets it to NULL. First: {way}",
                     old.name
                 ));
             }
@@ -483,13 +483,13 @@ impl Change<'_> {
             };
             if refused {
                 return Some(format!(
-                    "`{}` cannot get another type: the foreign key {told} compares it. First: {way}",
+                    "`{}` cannot get another type: the foreign key {label} compares it. First: {way}",
                     old.name
                 ));
             }
             if self.copies && !same_name(&old.name, &new.name) {
                 return Some(format!(
-                    "`{}` belongs to the foreign key {told}, and cannot be renamed by a statement that copies the table. Rename it \
+                    "`{}` belongs to the foreign key {label}, and cannot be renamed by a statement that copies the table. Rename it \
                      in a statement of its own.",
                     old.name
                 ));
@@ -500,7 +500,7 @@ impl Change<'_> {
         // Where the table is not copied, the server does not check whether the primary key is still needed (measured).
         let missed = had.kind != KeyKind::Primary || self.copies;
         (checked && missed && !finds(self.after))
-            .then(|| format!("The foreign key {told} needs the key `{}`. First: {way}", had.name))
+            .then(|| format!("The foreign key {label} needs the key `{}`. First: {way}", had.name))
     }
 }
 

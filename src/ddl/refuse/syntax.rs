@@ -38,7 +38,7 @@ impl<'a> Words<'a> {
     }
 
     fn is_any(self, index: usize, words: &[&str]) -> bool {
-        words.iter().any(|word| self.is(index, word))
+        self.tokens.get(index).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
     }
 
     fn begins(self, words: &[&str]) -> bool {

@@ -180,7 +180,7 @@ impl Executor<'_> {
         let (mut upto, mut changed, mut done) = (mark.upto, mark.changed, mark.done);
         // The time of the first part is that of all: they are one statement to whoever wrote it.
         session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
-        let (started, mut told, mut looked) = (Instant::now(), Instant::now(), Instant::now());
+        let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
         let (mut pace, mut attempt) = (Pace::new(), 0);
         while !done {
             let end = part_end(&mut session, &parts, upto.as_deref(), &mark.last, pace.size()).await?;
@@ -201,13 +201,13 @@ impl Executor<'_> {
                 }
                 Err(error) => {
                     let change = change(&statement.execute, self.plan.dialect());
-                    self.errand.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
+                    self.request.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
                     return Err(error);
                 }
             };
             let rest = pace.took(work);
-            if told.elapsed() > PROGRESS {
-                told = Instant::now();
+            if reported.elapsed() > PROGRESS {
+                reported = Instant::now();
                 self.tell(Event::RowsProgress {
                     statement: unit,
                     rows: changed,

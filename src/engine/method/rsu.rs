@@ -505,7 +505,7 @@ impl Executor<'_> {
         let mut longest = 0;
         let mut empty = 0;
         let mut moved = (0, Instant::now());
-        let mut told = Instant::now();
+        let mut reported = Instant::now();
         let mut next = Instant::now();
         loop {
             if Instant::now() >= next {
@@ -533,8 +533,8 @@ impl Executor<'_> {
                     now.recv_queue
                 )));
             }
-            if now.recv_queue > 0 && told.elapsed() > PROGRESS {
-                told = Instant::now();
+            if now.recv_queue > 0 && reported.elapsed() > PROGRESS {
+                reported = Instant::now();
                 self.tell(Event::CatchUpProgress { node: self.name(node), queue: now.recv_queue });
             }
             sleep(POLL).await;

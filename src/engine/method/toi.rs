@@ -158,7 +158,7 @@ impl Executor<'_> {
     pub(in crate::engine) async fn clear(&mut self, pass: usize) -> Answer {
         let objects = objects(&self.statements(pass));
         let mut started = Instant::now();
-        let (mut told, mut closed) = (false, false);
+        let (mut reported, mut closed) = (false, false);
         let mut watched: Vec<InUse> = Vec::new();
         let mut since = Instant::now();
         loop {
@@ -179,7 +179,7 @@ impl Executor<'_> {
                 let name = self.name(node);
                 let waits_itself = |blocker: &Blocker| {
                     let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
-                    blocker.suspected && self.errand.aside.iter().any(is)
+                    blocker.suspected && self.request.aside.iter().any(is)
                 };
                 let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
                 found.extend(blockers.map(|blocker| (node, blocker)));
@@ -238,8 +238,8 @@ impl Executor<'_> {
                     ),
                 ));
             }
-            if !told {
-                told = true;
+            if !reported {
+                reported = true;
                 self.tell(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
             }
             sleep(LOOK).await;
@@ -259,7 +259,7 @@ impl Executor<'_> {
             return answer;
         }
         if direction == Direction::Forward {
-            return self.send(statement, sql, &before, self.errand.client.clone()).await;
+            return self.send(statement, sql, &before, self.request.client.clone()).await;
         }
         let back = self.statement(pass, 0).and_then(|statement| statement.way_back.as_ref());
         let Some(cheap) = back.and_then(|way| way.cheap(self.plan.dialect())) else {
@@ -286,14 +286,14 @@ impl Executor<'_> {
         self.deliver(statement, sql, before, client, true).await
     }
 
-    /// The same; `told` says whether it is one of the plan's own, whose beginning and end are reported.
+    /// The same; `reported` says whether it is one of the plan's own, whose beginning and end are reported.
     pub(in crate::engine) async fn deliver(
         &mut self,
         statement: usize,
         sql: String,
         before: &str,
         client: Option<ClientSession>,
-        told: bool,
+        reported: bool,
     ) -> Answer {
         let sender = match client {
             Some(client) => Sender::Client(client),
@@ -303,7 +303,7 @@ impl Executor<'_> {
             },
         };
         let node = sender.node().to_owned();
-        if told {
+        if reported {
             self.tell(Event::ToiSent { node, statement, sql: without_secrets(&sql).into_owned() });
         }
         let started = Instant::now();
@@ -340,7 +340,7 @@ impl Executor<'_> {
         }
         let outcome = outcome
             .unwrap_or_else(|error| Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }));
-        self.ended_everywhere(statement, started, outcome, told)
+        self.ended_everywhere(statement, started, outcome, reported)
     }
 
     /// Waits until every node has committed what the first one has, the statement among it. Nodes are given ten times

@@ -88,7 +88,7 @@ impl ClientSession {
 
 /// For whom a plan runs, where that is a client of a migration tool.
 #[derive(Default)]
-pub(in crate::engine) struct Errand {
+pub(in crate::engine) struct ToolRequest {
     /// What goes to all nodes is sent in this session.
     pub(in crate::engine) client: Option<ClientSession>,
     /// Sessions that wait for the run, by node and thread: they are no clients that a drain waits for.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-pub(super) use client::{ClientSession, Errand, Sender};
+pub(super) use client::{ClientSession, Sender, ToolRequest};
 use owed::{Deed, Owed};
 use refusal::{Ask, NOT_ALLOWED, No};
 use standing::stands;
@@ -31,13 +31,11 @@ use crate::failure::{ExitCode, Failure};
 use crate::migration::{Direction, Text};
 use crate::plan::{DATA_LOSS, Grant, Method, Override, Plan, When};
 use crate::report::track::Board;
-use crate::run::{EventSink, Outcome};
+use crate::run::{EventSink, Outcome, RunKind, RunState};
 use crate::sql::{Dialect, tokens, without_secrets};
 
 /// How often is looked whether the lease is free.
 const LOOK: Duration = Duration::from_millis(500);
-/// The kind of these runs in the journal.
-const KIND: &str = "migrate";
 /// The entry that says that rows of the tool are there to stay.
 const NOTED: &str = "noted";
 /// In that entry: what earlier commands have done counts no more.
@@ -141,15 +139,15 @@ impl<'a> Migration<'a> {
         signals: &mut Signals,
     ) -> Result<Self, Failure> {
         let deadline = Instant::now() + wait;
-        let mut told = false;
+        let mut reported = false;
         let writer = loop {
-            let new = NewRun { kind: KIND, title: title.to_owned(), plan: json!({}) };
+            let new = NewRun { kind: RunKind::Migrate, title: title.to_owned(), plan: json!({}) };
             let failure = match JournalWriter::begin(connector, settings, new).await {
                 Ok(writer) => break writer,
                 Err(failure) if failure.code == ExitCode::Refused => failure,
                 Err(failure) => return Err(failure),
             };
-            match JournalWriter::look(connector, settings, "apply").await {
+            match JournalWriter::look(connector, settings, RunKind::Apply).await {
                 Ok(Some(found)) if found.run.plan.get(WITHIN).is_some() => {
                     finish(connector, settings, &found.run, sink, signals).await?;
                     continue;
@@ -160,7 +158,7 @@ impl<'a> Migration<'a> {
             if Instant::now() >= deadline {
                 return Err(failure);
             }
-            if !std::mem::replace(&mut told, true) {
+            if !std::mem::replace(&mut reported, true) {
                 let text = format!("{} Waiting for it.", failure.message);
                 super::events::stamp(sink, "", Instant::now(), crate::run::Event::Waiting { text });
             }
@@ -172,7 +170,7 @@ impl<'a> Migration<'a> {
         let (owed, anew) = owed(connector, settings, title, writer.run()).await?;
         let board = Board {
             run: writer.run().to_owned(),
-            command: KIND.to_owned(),
+            command: RunKind::Migrate.to_string(),
             title: title.to_owned(),
             ..Board::default()
         };
@@ -213,14 +211,14 @@ impl<'a> Migration<'a> {
     pub async fn end(mut self, exit_code: i32) -> Option<String> {
         let writer = self.writer.as_mut()?;
         let (state, text) = match exit_code {
-            0 => ("done", String::new()),
-            code => ("failed", format!("The command ended with exit code {code}.")),
+            0 => (RunState::Done, String::new()),
+            code => (RunState::Failed, format!("The command ended with exit code {code}.")),
         };
         // What is half-way is a run of its own, and open.
-        let outcome = if self.halted.is_some() { "resumable" } else { state };
+        let outcome = if self.halted.is_some() { "resumable".to_owned() } else { state.to_string() };
         let text = [text].into_iter().chain(self.halted).filter(|text| !text.is_empty()).collect::<Vec<_>>().join(" ");
         let summary = json!({ "exit_code": exit_code, "text": text });
-        self.board.finish(outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
+        self.board.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &self.board, &text));
         writer.finish(state, &summary).await.err().map(|error| error.to_string())
     }
@@ -406,14 +404,14 @@ impl<'a> Migration<'a> {
             let asker = change.lane.lock().await.thread();
             endpoint.close_doors(asker).await;
         }
-        let errand = Errand {
+        let request = ToolRequest {
             client: at_once.then(|| client.clone()),
             aside: endpoint.sessions().into_iter().map(|thread| (node.clone(), thread)).collect(),
             takes_errors: change.of_rows,
             is_half_way: false,
         };
         let around = self.writer.as_mut();
-        let ended = apply_for(plan, self.connector, self.settings, errand, around, sink, signals).await;
+        let ended = apply_for(plan, self.connector, self.settings, request, around, sink, signals).await;
         endpoint.open_doors();
         let ending = ended?;
         let answer = client.answer();
@@ -557,11 +555,11 @@ async fn owed(connector: &Connector, settings: &Settings, title: &str, own: &str
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut commands = Vec::new();
     let mut all: Vec<Plan> = Vec::new();
-    let earlier = journal.like(KIND, title, EARLIER).await?;
+    let earlier = journal.like(RunKind::Migrate, title, EARLIER).await?;
     let code = |run: &RunRow| run.summary.get("exit_code").and_then(Value::as_i64);
     for run in earlier.iter().filter(|run| run.id != own).take_while(|run| code(run) != Some(0)) {
         let inner = journal.inner_runs(&run.id).await?;
-        let done = inner.iter().filter(|run| run.state == Outcome::Done.word());
+        let done = inner.iter().filter(|run| run.state == RunState::Done);
         let done = done.filter_map(|inner| {
             let plan: Plan = serde_json::from_value(inner.plan.clone()).ok()?;
             // Whoever sends rows again after an error means it, unless it is that statement which was finished later.

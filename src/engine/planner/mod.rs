@@ -102,15 +102,16 @@ async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Du
 /// refused is in the plan and in the findings.
 pub async fn plan(connector: &Connector, settings: &Settings, request: &Request) -> Result<Planned, Failure> {
     let database = request.database.as_deref();
-    let mut ground = Ground::look(connector, settings, if request.to_run { CATCH_UP } else { Duration::ZERO }).await?;
-    let looker = seen_nodes(&ground.nodes).find(|(_, facts)| accounts::only_looks(facts));
-    let looker = looker.map(|(_, facts)| facts.account.clone()).filter(|_| !request.to_run);
-    if settings.changed_by_another && !request.to_run || looker.is_some() {
-        accounts::as_changer(&mut ground.nodes);
+    let mut cluster =
+        ClusterState::look(connector, settings, if request.to_run { CATCH_UP } else { Duration::ZERO }).await?;
+    let read_only = seen_nodes(&cluster.nodes).find(|(_, facts)| accounts::is_read_only(facts));
+    let read_only = read_only.map(|(_, facts)| facts.account.clone()).filter(|_| !request.to_run);
+    if settings.changed_by_another && !request.to_run || read_only.is_some() {
+        accounts::as_changer(&mut cluster.nodes);
     }
-    let (_, server) = ground.reference()?;
+    let (_, server) = cluster.reference()?;
     let profile = profile(server);
-    let node = connector.node(&ground.order[0]).map_err(|error| unseen(&error))?;
+    let node = connector.node(&cluster.order[0]).map_err(|error| unseen(&error))?;
     let mut texts = request.texts.clone();
     if settings.read_only {
         // It would write in scratch databases.
@@ -120,19 +121,19 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let drafter = Drafter { texts: &texts, way: request.way, database, profile: &profile };
     let named = drafter.named().map_err(|error| unreadable(&error))?;
     if let Some(homeless) = &named.homeless {
-        return Err(without_database(connector, &ground, homeless).await);
+        return Err(without_database(connector, &cluster, homeless).await);
     }
     waits_for("reading the tables concerned");
     let mut seen = tables::look(connector, &named, &profile, database).await.map_err(|error| unseen(&error))?;
     // Rows and privileges are looked at later: they stand in the way of the parts as of the whole.
     let situation = Situation {
-        rates: ground.rates,
-        rolling: ground.rolling(),
-        nodes: &ground.order,
+        rates: cluster.rates,
+        rolling: cluster.rolling(),
+        nodes: &cluster.order,
         wanted: request.wanted,
         accepted: &request.accepted,
         sizes: &seen.sizes,
-        memory: memory(&ground.nodes),
+        memory: memory(&cluster.nodes),
         ..Situation::new(&server.version_text, &settings.policy, &settings.journal.database)
     };
     let kept = keep::kept(connector, node, settings, &drafter, &seen).await;
@@ -154,20 +155,20 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let (drafts, mut refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
     refused.extend(unreadable);
     seen.findings.extend(finding);
-    let wish = Wish {
+    let choices = Choices {
         wanted: request.wanted,
         accepted: &request.accepted,
         check_timeout: request.check_timeout,
         stage: if request.to_run { Stage::BeforeRun } else { Stage::Plan },
     };
-    let mut planned = decided(connector, settings, ground, seen, named, (drafts, refused), &wish).await?;
+    let mut planned = decided(connector, settings, cluster, seen, named, (drafts, refused), &choices).await?;
     planned.plan.left_out = left_out;
-    if let Some(account) = looker.filter(|_| !settings.changed_by_another) {
+    if let Some(account) = read_only.filter(|_| !settings.changed_by_another) {
         planned.findings.push(Finding {
             check: "privileges".to_owned(),
             verdict: Verdict::Warned,
             node: None,
-            saw: format!("{account} may only look. To run this plan takes an account that may change."),
+            saw: format!("{account} is read-only. Running this plan needs an account that may change the schema."),
             advice: "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it."
                 .to_owned(),
         });
@@ -176,7 +177,7 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
 }
 
 /// Names which databases have what is named without one.
-async fn without_database(connector: &Connector, ground: &Ground, homeless: &Homeless) -> Failure {
+async fn without_database(connector: &Connector, cluster: &ClusterState, homeless: &Homeless) -> Failure {
     let Homeless { name, place } = homeless;
     let failure = Failure::usage(format!("{place}: `{name}` has no database. Nothing was changed."));
     let find = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
@@ -184,7 +185,7 @@ async fn without_database(connector: &Connector, ground: &Ground, homeless: &Hom
             "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
         session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
     };
-    let found = match connector.node(&ground.order[0]) {
+    let found = match connector.node(&cluster.order[0]) {
         Ok(node) => connector.look(node, find).await.unwrap_or_default(),
         Err(_) => Vec::new(),
     };
@@ -224,25 +225,25 @@ pub async fn recheck(
         return Err(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed.")
             .next("schema plan --out FILE"));
     };
-    let ground = Ground::look(connector, settings, CATCH_UP).await?;
-    let (_, server) = ground.reference()?;
+    let cluster = ClusterState::look(connector, settings, CATCH_UP).await?;
+    let (_, server) = cluster.reference()?;
     let profile = profile(server);
     let named = Named::by(redraft(&saved, &mut Catalog::new(profile.settings.clone()), &profile));
     let mut seen = tables::look(connector, &named, &profile, None).await.map_err(|error| unseen(&error))?;
     let drafts = redraft(&saved, &mut seen.catalog, &profile);
-    let node = connector.node(&ground.order[0]).map_err(|error| unseen(&error))?;
+    let node = connector.node(&cluster.order[0]).map_err(|error| unseen(&error))?;
     let again = |catalog: &mut Catalog| Ok(redraft(&saved, catalog, &profile));
     let known = (&seen.before, &seen.sizes);
     let (drafts, refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
     seen.findings.extend(finding);
     let accepted: Vec<String> = saved.accepted.iter().chain(accepted).cloned().collect();
-    let wish = Wish {
+    let choices = Choices {
         wanted: saved.wanted,
         accepted: &accepted,
         check_timeout: saved.check_timeout.unwrap_or(CHECK_TIMEOUT),
         stage: Stage::BeforeRun,
     };
-    let planned = decided(connector, settings, ground, seen, named, (drafts, refused), &wish).await?;
+    let planned = decided(connector, settings, cluster, seen, named, (drafts, refused), &choices).await?;
     let mut changes = planned.plan.basis.as_ref().map_or_else(Vec::new, |now| then.changes(now));
     if changes.is_empty() && !planned.plan.does_the_same(&saved) {
         // The method and the text of each statement are parts of the basis; what is left is how they run.
@@ -269,14 +270,14 @@ pub async fn recheck(
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The nodes as they are, and how fast they were.
-struct Ground {
+struct ClusterState {
     nodes: Vec<NodeObservation>,
     /// The nodes' names in the order of a roll.
     order: Vec<String>,
     rates: Rates,
 }
 
-impl Ground {
+impl ClusterState {
     /// # Errors
     /// No node answers (exit 4).
     async fn look(connector: &Connector, settings: &Settings, patience: Duration) -> Result<Self, Failure> {
@@ -285,9 +286,9 @@ impl Ground {
         let (nodes, rates, ()) =
             tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
         let order = writers_last(&nodes);
-        let ground = Self { nodes, order, rates };
-        ground.reference()?;
-        Ok(ground)
+        let cluster = Self { nodes, order, rates };
+        cluster.reference()?;
+        Ok(cluster)
     }
 
     fn rolling(&self) -> Rolling {
@@ -301,7 +302,7 @@ impl Ground {
 }
 
 /// What the user wishes of a plan.
-struct Wish<'a> {
+struct Choices<'a> {
     wanted: Override,
     accepted: &'a [String],
     check_timeout: Duration,
@@ -312,35 +313,35 @@ struct Wish<'a> {
 async fn decided(
     connector: &Connector,
     settings: &Settings,
-    ground: Ground,
+    cluster: ClusterState,
     mut seen: tables::TablesSeen,
     named: Named,
     (mut drafts, refused): (Vec<Draft>, BTreeMap<usize, Reason>),
-    wish: &Wish<'_>,
+    choices: &Choices<'_>,
 ) -> Result<Planned, Failure> {
-    let rolling = ground.rolling();
-    let Ground { mut nodes, order, rates } = ground;
+    let rolling = cluster.rolling();
+    let ClusterState { mut nodes, order, rates } = cluster;
     let (_, server) = seen_nodes(&nodes).next().ok_or_else(|| nobody_answers(&nodes))?;
     // The node that writes least can spare it most.
     let spare = connector.node(&order[0]).map_err(|error| unseen(&error))?;
-    count_rows(connector, spare, &mut drafts, wish.check_timeout).await;
-    let (mut obstacles, misfits) = asked(connector, spare, &drafts, wish).await;
+    count_rows(connector, spare, &mut drafts, choices.check_timeout).await;
+    let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
         // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
         obstacles.entry(index).or_default().insert(0, reason);
     }
-    for (index, reason) in copied_meanwhile(&drafts, wish.accepted, &seen.sizes) {
+    for (index, reason) in copied_meanwhile(&drafts, choices.accepted, &seen.sizes) {
         obstacles.entry(index).or_default().push(reason);
     }
-    dependents::say(&mut seen, &mut drafts, &mut obstacles, wish.accepted);
+    dependents::say(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
     queries::say(connector, settings, &seen, &mut drafts).await;
     let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
     let mut situation = Situation {
         rates,
         rolling,
         nodes: &order,
-        wanted: wish.wanted,
-        accepted: wish.accepted,
+        wanted: choices.wanted,
+        accepted: choices.accepted,
         sizes: &seen.sizes,
         memory: memory(&nodes),
         obstacles: &obstacles,
@@ -355,20 +356,20 @@ async fn decided(
         situation.copies = true;
         plan = build(drafts, &situation);
     }
-    plan.check_timeout = Some(wish.check_timeout);
+    plan.check_timeout = Some(choices.check_timeout);
     let parts = rests_on(&plan, server, &seen.definitions);
     let rolls = plan.passes.iter().any(|pass| pass.method == Method::Rsu);
     if rolls && nodes.iter().any(is_written) && nodes.iter().all(sampled_shortly) {
         facts::watch_all(connector, &mut nodes, WRITES).await;
         // One burst fills this sample.
-        let patience = if wish.stage == Stage::BeforeRun { CATCH_UP } else { Duration::ZERO };
+        let patience = if choices.stage == Stage::BeforeRun { CATCH_UP } else { Duration::ZERO };
         calm(connector, &mut nodes, patience).await;
         plan.nodes = writers_last(&nodes);
     }
     plan.seal(parts);
     let tables: Vec<TableName> = named.tables.into_iter().collect();
     waits_for("checking what must hold before a change");
-    let mut findings = checked(wish.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
+    let mut findings = checked(choices.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
     findings.extend(seen.findings);
     Ok(Planned { plan, findings })
 }
@@ -639,12 +640,12 @@ async fn asked(
     connector: &Connector,
     node: &crate::config::Node,
     drafts: &[Draft],
-    wish: &Wish<'_>,
+    choices: &Choices<'_>,
 ) -> (BTreeMap<usize, Vec<Reason>>, BTreeMap<usize, Reason>) {
     let (mut obstacles, mut misfits) = (BTreeMap::new(), BTreeMap::new());
     for draft in drafts.iter().filter(|draft| draft.part == Part::Change && draft.fits()) {
         waits_for(format!("checking whether statement {} can run on the rows", draft.index));
-        let (found, misfit) = rows::ask(connector, node, draft, wish).await;
+        let (found, misfit) = rows::ask(connector, node, draft, choices).await;
         if !found.is_empty() {
             obstacles.insert(draft.index, found);
         }

@@ -50,19 +50,19 @@ pub(super) async fn say(connector: &Connector, settings: &Settings, seen: &Table
         let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
         digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
-        let told = told(&found, &digests);
+        let summary = summary(&found, &digests);
         if *takes && !found.is_empty() {
-            draft.judgement.reasons.push(Reason { code: "queries-use-it".to_owned(), text: told.clone() });
+            draft.judgement.reasons.push(Reason { code: "queries-use-it".to_owned(), text: summary.clone() });
         }
         for condition in &mut draft.rolling.compatibility.conditions {
             if UNUSED.contains(&condition.code.as_str()) {
-                condition.text = format!("{} {told}", condition.text);
+                condition.text = format!("{} {summary}", condition.text);
             }
         }
     }
 }
 
-fn told(found: &[MatchingQuery], digests: &Digests) -> String {
+fn summary(found: &[MatchingQuery], digests: &Digests) -> String {
     let time = |seconds: i64| jiff::Timestamp::from_second(seconds).map(|time| time.to_string()).unwrap_or_default();
     if found.is_empty() {
         let since = digests.places.iter().filter_map(|place| place.since).min();

@@ -7,6 +7,7 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
 use crate::plan::{Costs, Labour, Method, Rates, Sample};
+use crate::run::{RunKind, RunState};
 
 /// Runs that are looked at. Hardware and data change; old runs say little about today.
 const RUNS: u32 = 40;
@@ -21,15 +22,15 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
         _ => Vec::new(),
     };
     journal.close().await;
-    let calibrated = runs.iter().filter(|run| run.kind == "calibrate").find_map(of_calibration);
+    let calibrated = runs.iter().filter(|run| run.kind == RunKind::Calibrate).find_map(of_calibration);
     let rates = calibrated.map_or_else(Rates::default, Rates::calibrated);
     // The journal shows the newest first; the newest sample is to come last.
     let samples: Vec<Sample> =
-        runs.iter().rev().filter(|run| run.kind == "apply").flat_map(|run| of_apply(run, &rates)).collect();
+        runs.iter().rev().filter(|run| run.kind == RunKind::Apply).flat_map(|run| of_apply(run, &rates)).collect();
     rates.corrected(&samples)
 }
 
-/// What a run measured, beside what its plan had foretold with the same costs.
+/// What a run measured, beside what its plan had predicted with the same costs.
 fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
     let then = serde_json::from_value::<Rates>(run.plan["rates"].clone());
     let Some(then) = then.ok().filter(|then| alike(&then.costs, &now.costs)) else { return Vec::new() };
@@ -51,8 +52,10 @@ fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
         });
         // What it costs without any row says nothing about the pace.
         let fixed = statement["estimate"]["fixed_seconds"].as_f64()?;
-        let foretold = (statement["estimate"]["node_seconds"].as_f64()? - fixed) / factor;
-        Some(Sample { algorithm, foretold, seconds: one["seconds"].as_f64()? - fixed })
+        let predicted = (statement["estimate"]["node_seconds"].as_f64()? - fixed) / factor;
+        // A run that went back has timed the inverse statements too.
+        let typical = statement["estimate"]["typical"] == true && run.state == RunState::Done;
+        Some(Sample { algorithm, predicted, seconds: one["seconds"].as_f64()? - fixed, typical })
     };
     measured.iter().filter_map(sample).collect()
 }

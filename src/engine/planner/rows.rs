@@ -5,7 +5,7 @@ use std::time::Instant;
 use futures_util::stream::{self, StreamExt as _};
 
 use super::super::trial;
-use super::Wish;
+use super::Choices;
 use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
@@ -23,7 +23,7 @@ pub(super) async fn ask(
     connector: &Connector,
     node: &Node,
     draft: &Draft,
-    wish: &Wish<'_>,
+    wish: &Choices<'_>,
 ) -> (Vec<Reason>, Option<Reason>) {
     let end = Instant::now() + wish.check_timeout;
     let guard = draft.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
@@ -134,7 +134,7 @@ fn unasked(check: &DataCheck, why: &str) -> Reason {
     }
 }
 
-fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Wish) -> Reason {
+fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
     let why = if error.is_too_late() {
         format!("it did not end within {} s", wish.check_timeout.as_secs_f64())
     } else {

@@ -130,7 +130,7 @@ fn place(draft: &Draft, message: &str) -> (usize, usize) {
     let number = message.rsplit(" at line ").next().and_then(|tail| tail.trim().parse::<usize>().ok()).unwrap_or(1);
     let line = draft.sql.lines().nth(number - number.min(1)).unwrap_or_default();
     let first = near.lines().next().unwrap_or_default();
-    // The last place at which it stands is the nearest to the truth when a text repeats itself; the server says nothing better.
+    // The last place at which it stands is the best guess when a text repeats itself; the server says nothing better.
     let column = match line.rfind(first) {
         Some(at) if !first.is_empty() => line[..at].chars().count(),
         // An empty text stands for the end of the statement.

@@ -86,7 +86,7 @@ pub(super) async fn look(
             }
         }
     }
-    let Some((_, reference)) = snapshots.told.first() else { return Ok(seen) };
+    let Some((_, reference)) = snapshots.shown.first() else { return Ok(seen) };
     for (object, definition) in &reference.objects {
         let Definition::Known { sql, .. } = definition else { continue };
         if matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View) {
@@ -201,7 +201,7 @@ fn larger(known: &mut TableFacts, other: TableFacts) {
 async fn snapshots(connector: &Connector, names: &[TableName]) -> Snapshots {
     let scope = Scope { tables: names.to_vec(), ..Scope::default() };
     let seen = read(connector, &scope).await;
-    if compare(&seen.told).differences.is_empty() {
+    if compare(&seen.shown).differences.is_empty() {
         return seen;
     }
     catch_up(connector, CATCH_UP).await;
@@ -209,10 +209,10 @@ async fn snapshots(connector: &Connector, names: &[TableName]) -> Snapshots {
 }
 
 async fn read(connector: &Connector, scope: &Scope) -> Snapshots {
-    let mut seen = Snapshots { told: Vec::new(), hidden: Vec::new() };
+    let mut seen = Snapshots { shown: Vec::new(), hidden: Vec::new() };
     for (node, snapshot) in snapshot_all(connector, scope).await {
         match snapshot {
-            Ok(snapshot) => seen.told.push((node, snapshot)),
+            Ok(snapshot) => seen.shown.push((node, snapshot)),
             // A node that could not be asked at all has a check of its own.
             Err(error) if error.is_connect() => {}
             Err(error) => seen.hidden.push((node, error)),
@@ -223,7 +223,7 @@ async fn read(connector: &Connector, scope: &Scope) -> Snapshots {
 
 /// What the nodes say of the tables, and which of them answered with an error.
 struct Snapshots {
-    told: Vec<(String, SchemaSnapshot)>,
+    shown: Vec<(String, SchemaSnapshot)>,
     hidden: Vec<(String, ClusterError)>,
 }
 
@@ -237,7 +237,7 @@ fn learn(catalog: &mut Catalog, database: &str, create: &str) {
 fn agreement(snapshots: &Snapshots) -> Vec<Finding> {
     let finding =
         |verdict, saw, advice| Finding { check: "same-definition".to_owned(), verdict, node: None, saw, advice };
-    let comparison = compare(&snapshots.told);
+    let comparison = compare(&snapshots.shown);
     let mut findings = Vec::new();
     if !comparison.differences.is_empty() {
         let different: Vec<String> =

@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::failure::{ExitCode, Failure};
+use crate::run::{Outcome, RunState};
 use crate::upgrade::{Finding, Severity, Step, TransferForecast};
 
 /// What happened, with what a program may want to know of it.
@@ -92,7 +93,7 @@ pub enum EventKind {
     Hint,
     /// The last event of a command. `outcome` is the journal's word for it, `times` says where the time went.
     RunFinished {
-        outcome: &'static str,
+        outcome: RunState,
         exit_code: u8,
         #[serde(flatten)]
         times: Map<String, Value>,
@@ -122,24 +123,17 @@ impl UpgradeEvent {
     }
 
     /// The end of a run.
-    pub(super) fn finished(outcome: &'static str, code: ExitCode, text: &str, times: Map<String, Value>) -> Self {
+    pub(super) fn finished(outcome: RunState, code: ExitCode, text: &str, times: Map<String, Value>) -> Self {
         Self::run(EventKind::RunFinished { outcome, exit_code: code.number(), times }, text)
     }
 
     /// The end of a command that came to its end before a run had begun, or without one.
     pub fn ended(ended: Result<&str, &Failure>) -> Self {
         let failure = match ended {
-            Ok(text) => return Self::finished("done", ExitCode::Done, text.trim(), Map::new()),
+            Ok(text) => return Self::finished(RunState::Done, ExitCode::Done, text.trim(), Map::new()),
             Err(failure) => failure,
         };
-        let outcome = match failure.code {
-            ExitCode::Unobservable => "unobservable",
-            ExitCode::Undone => "undone",
-            ExitCode::Resumable => "stopped",
-            ExitCode::Unknown => "unknown",
-            ExitCode::Done | ExitCode::No | ExitCode::Usage | ExitCode::Refused => "refused",
-        };
-        Self::finished(outcome, failure.code, &failure.message, Map::new())
+        Self::finished(Outcome::of_failure(failure.code).into(), failure.code, &failure.message, Map::new())
     }
 
     /// The event as one line of ndjson.
@@ -176,7 +170,7 @@ mod tests {
             ),
             (UpgradeEvent::run(EventKind::Hint, "Why."), r#""kind":"hint","text":"Why."}"#),
             (
-                UpgradeEvent::finished("stopped", ExitCode::Resumable, "Why.", times),
+                UpgradeEvent::finished(RunState::Stopped, ExitCode::Resumable, "Why.", times),
                 r#""kind":"run_finished","text":"Why.","outcome":"stopped","exit_code":6,"wall_seconds":2.0}"#,
             ),
         ] {

@@ -10,6 +10,7 @@ use crate::engine::journal_writer::JournalWriter;
 use crate::failure::Failure;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;
+use crate::run::RunKind;
 use crate::upgrade::{Entry, UpgradePlan, note, slow_timers, timers_as_option};
 
 /// Closes the open upgrade: every node must be a healthy member, in rotation, with its own timers. Which version each
@@ -19,7 +20,7 @@ use crate::upgrade::{Entry, UpgradePlan, note, slow_timers, timers_as_option};
 /// When a node is not what it should be (exit 3), or a balancer cannot be used.
 pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
-    let Some((writer, found)) = JournalWriter::take_over(connector, settings, "upgrade").await? else {
+    let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Upgrade).await? else {
         return Ok(None);
     };
     let (plan, record) = read_body(found.last.map(|(.., body)| body));

@@ -34,7 +34,7 @@ use crate::engine::open::{open_run, refuse_open};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{faults, sentences};
 use crate::plan::facts::seen_nodes;
-use crate::run::OpenRun;
+use crate::run::{OpenRun, RunKind};
 use crate::upgrade::{Direction, Entry, Finding, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
 use hosts::Hosts;
 use record::{read_body, run_nodes};
@@ -146,7 +146,7 @@ impl<'a> Upgrader<'a> {
         console: &dyn Console,
         agree: impl FnOnce(&UpgradePlan, &str) -> Result<(), Failure>,
     ) -> Result<Report, Failure> {
-        let takes_back = |open: &OpenRun| wishes.rollback && open.kind == "upgrade";
+        let takes_back = |open: &OpenRun| wishes.rollback && open.kind == RunKind::Upgrade;
         refuse_open(&self.connector, self.settings, takes_back).await?;
         let survey = self.survey().await;
         let mut plan = self.plan_from(&survey, wishes)?;
@@ -159,7 +159,7 @@ impl<'a> Upgrader<'a> {
         agree(&plan, &self.connector.cluster_name().await)?;
         let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
         let (writer, record) = if wishes.rollback && open {
-            let taken = JournalWriter::take_over(&self.connector, self.settings, "upgrade").await?;
+            let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;
             let (writer, found) = taken.ok_or_else(|| {
                 Failure::refused("The open upgrade was finished by somebody else meanwhile. Nothing was changed.")
                     .next("schema upgrade status")
@@ -174,7 +174,7 @@ impl<'a> Upgrader<'a> {
             self.balancers_of(&[], &wishes.gone)?;
             let verb = if wishes.rollback { "roll back" } else { "upgrade" };
             let new = NewRun {
-                kind: "upgrade",
+                kind: RunKind::Upgrade,
                 title: format!("{verb} {} nodes to {}", plan.turns().len(), plan.target),
                 plan: json!(plan),
             };
@@ -194,10 +194,10 @@ impl<'a> Upgrader<'a> {
         console: &dyn Console,
         agree: impl FnOnce(&str, &str) -> Result<(), Failure>,
     ) -> Result<Report, Failure> {
-        if let Some(found) = JournalWriter::look(&self.connector, self.settings, "upgrade").await? {
+        if let Some(found) = JournalWriter::look(&self.connector, self.settings, RunKind::Upgrade).await? {
             agree(&format!("Run {}: {}.", found.run.id, found.run.title), &self.connector.cluster_name().await)?;
         }
-        let taken = JournalWriter::take_over(&self.connector, self.settings, "upgrade").await?;
+        let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;
         let Some((writer, found)) = taken else {
             refuse_open(&self.connector, self.settings, |_| false).await?;
             return Err(
@@ -265,7 +265,9 @@ pub async fn status(connector: &Connector, settings: &Settings) -> Result<Option
     if !journal.exists().await? {
         return Ok(None);
     }
-    let Some(run) = journal.history(50).await?.into_iter().find(|run| run.kind == "upgrade") else { return Ok(None) };
+    let Some(run) = journal.history(50).await?.into_iter().find(|run| run.kind == RunKind::Upgrade) else {
+        return Ok(None);
+    };
     let last = journal.last_entry(&run.id).await?;
     journal.close().await;
     let step = last.as_ref().map(|(_, step, _)| step.clone());

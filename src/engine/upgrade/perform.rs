@@ -230,7 +230,7 @@ impl Runner<'_> {
     pub(super) async fn catch_up(&mut self, name: &str) -> Said {
         let begun = Instant::now();
         let mut good = 0;
-        let mut told = Instant::now();
+        let mut reported = Instant::now();
         while good < 3 {
             let node = self.look_at(name).await;
             let queue = node.facts.as_ref().ok().map(|facts| facts.recv_queue);
@@ -241,8 +241,8 @@ impl Runner<'_> {
                 let queue = queue.map_or("unknown".to_owned(), |queue| queue.to_string());
                 return Err(format!("{name} did not catch up in time: its queue is {queue}. {}", sentences(&faults)));
             }
-            if good == 0 && told.elapsed() > Duration::from_secs(2) {
-                told = Instant::now();
+            if good == 0 && reported.elapsed() > Duration::from_secs(2) {
+                reported = Instant::now();
                 let text = format!("Its queue holds {} write sets.", queue.unwrap_or_default());
                 self.tell(UpgradeEvent::node(EventKind::CatchUpProgress { queue }, name, text));
             }

@@ -190,7 +190,7 @@ impl Runner<'_> {
                     let reading = read_log(&log);
                     let ended = was_shut_down(&log) || stop_lines(&reading).next().is_some();
                     if node.facts.is_err() && ended && unchanged_for > GONE_FOR_GOOD {
-                        return Err(format!("The server of {name} has ended.{}", told(&reading)));
+                        return Err(format!("The server of {name} has ended.{}", log_summary(&reading)));
                     }
                     self.tell_reading(name, &reading, begun);
                 }
@@ -260,7 +260,7 @@ impl Runner<'_> {
 
     async fn bad_lines(&self, name: &str) -> String {
         match self.log(name).await {
-            Ok(log) => told(&read_log(&log)),
+            Ok(log) => log_summary(&read_log(&log)),
             Err(_) => String::new(),
         }
     }
@@ -275,7 +275,7 @@ fn stop_lines(reading: &LogReading) -> impl Iterator<Item = &crate::upgrade::Bad
 }
 
 /// The first bad lines, as a sentence to be appended.
-fn told(reading: &LogReading) -> String {
+fn log_summary(reading: &LogReading) -> String {
     let mut worst: Vec<&crate::upgrade::BadLine> = stop_lines(reading).collect();
     if worst.is_empty() {
         worst = reading.bad.iter().collect();

@@ -117,7 +117,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// A drain that was set again lets through what only a closed door keeps away.
+    /// A drain lets persistent sessions through, so a node whose drain was set again is also shut.
     async fn look_again(&self, saved: &mut FleetSaved) -> Result<Watch, Error> {
         let watch = self.fleet.watch(saved).await?;
         if !watch.repaired.is_empty() && watch.sessions == Some(0) {
@@ -132,7 +132,7 @@ impl Runner<'_> {
             self.hint(name, text.clone());
         }
         if let Some(came) = came {
-            self.hint(name, format!("{came} session(s) have come to it although it was drained."));
+            self.hint(name, format!("{came} session(s) connected although it was drained."));
         }
     }
 

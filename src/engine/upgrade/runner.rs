@@ -24,6 +24,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::check::faults_of;
 use crate::plan::facts::{NodeObservation, Unseen};
 use crate::report::track::upgrade_legs;
+use crate::run::RunState;
 use crate::upgrade::{
     Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target, UpgradePlan, compact,
     note,
@@ -351,9 +352,9 @@ impl<'a> Runner<'a> {
     async fn finish(mut self, ending: Ending) -> Result<Report, Failure> {
         self.restore_timers().await;
         let (state, failure) = match &ending {
-            Ending::Complete => ("done", None),
+            Ending::Complete => (RunState::Done, None),
             Ending::StoppedInService { changed: false, reason } if !self.touched => (
-                "refused",
+                RunState::Refused,
                 Some(
                     Failure::refused(format!("The upgrade stopped before it changed anything. {reason}"))
                         .next("schema upgrade plan"),
@@ -361,12 +362,12 @@ impl<'a> Runner<'a> {
             ),
             Ending::StoppedInService { changed: false, reason } => {
                 let message = format!("The upgrade stopped, and its node is back in service as it was. {reason}");
-                ("undone", Some(Failure::new(ExitCode::Undone, message).next("schema upgrade plan")))
+                (RunState::Undone, Some(Failure::new(ExitCode::Undone, message).next("schema upgrade plan")))
             }
             Ending::StoppedInService { changed: true, reason } => {
                 let message =
                     format!("The upgrade stopped between two nodes; the nodes run different versions. {reason}");
-                ("stopped", Some(resumable(message)))
+                (RunState::Stopped, Some(resumable(message)))
             }
             Ending::StoppedWithout { node, step, reason } => {
                 let message = format!(
@@ -374,7 +375,7 @@ impl<'a> Runner<'a> {
                     step.name()
                 );
                 let look = format!("The collected state is in {}.", self.bundle.dir().display());
-                ("stopped", Some(resumable(message).hint(look)))
+                (RunState::Stopped, Some(resumable(message).hint(look)))
             }
         };
         let out = match &ending {
@@ -424,7 +425,7 @@ impl<'a> Runner<'a> {
                 let code = ExitCode::Resumable.number();
                 let summary =
                     json!({ "outcome": "stopped", "exit_code": code, "node": out, "out": out, "reason": reason });
-                let _ = self.writer.finish("stopped", &summary).await;
+                let _ = self.writer.finish(RunState::Stopped, &summary).await;
                 resumable(reason).hint("A command on a host may still be running.")
             }
             Broken::JournalWriter(JournalError::Lost(text)) => {
@@ -432,7 +433,7 @@ impl<'a> Runner<'a> {
             }
             Broken::JournalWriter(error) => resumable(format!("{error} {position}")),
         };
-        self.tell(UpgradeEvent::finished("stopped", failure.code, &failure.message, Map::new()));
+        self.tell(UpgradeEvent::finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
         failure
     }
 

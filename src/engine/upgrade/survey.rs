@@ -16,6 +16,7 @@ use crate::engine::open_run;
 use crate::engine::tape::waits_for;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
+use crate::run::RunKind;
 use crate::upgrade::{Entry, ProviderVersion, Surroundings, UpgradePlan};
 
 /// How far two looks are apart, from which rates are taken.
@@ -47,7 +48,7 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         (balancers(fleet, &nodes).await, backup_age(settings).await)
     });
     let Runs { runs, record } = runs;
-    let last_upgrade = runs.into_iter().find(|run| run.kind == "upgrade");
+    let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade);
     let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
     let earlier_provider = plan
         .iter()
@@ -112,7 +113,7 @@ async fn read_runs(journal: &mut Journal) -> Result<Runs, ClusterError> {
         return Ok(Runs::default());
     }
     let runs = journal.history(50).await?;
-    let record = match runs.iter().find(|run| run.kind == "upgrade") {
+    let record = match runs.iter().find(|run| run.kind == RunKind::Upgrade) {
         Some(run) => read_body(journal.last_entry(&run.id).await?.map(|(.., body)| body)).1,
         None => Vec::new(),
     };

@@ -19,7 +19,7 @@ impl Runner<'_> {
         if !self.settings.upgrade.quick_timers {
             return Ok(());
         }
-        let mut told = Vec::new();
+        let mut changed = Vec::new();
         for node in self.connector.nodes() {
             let name = node.name.as_str();
             let now = self.look_at(name).await.facts.ok().map(|facts| facts.provider_options);
@@ -41,13 +41,13 @@ impl Runner<'_> {
                 continue;
             }
             match self.set_provider_options(name, &shortened(slow.keys())).await {
-                Ok(()) => told.push(name.to_owned()),
+                Ok(()) => changed.push(name.to_owned()),
                 Err(error) => self.hint(name, format!("Its timers could not be shortened: {error}")),
             }
         }
-        if !told.is_empty() {
-            let text = format!("{}: group communication timers are shorter until the run ends.", told.join(", "));
-            self.tell(UpgradeEvent::run(EventKind::TimersShortened { nodes: told }, text));
+        if !changed.is_empty() {
+            let text = format!("{}: group communication timers are shorter until the run ends.", changed.join(", "));
+            self.tell(UpgradeEvent::run(EventKind::TimersShortened { nodes: changed }, text));
         }
         Ok(())
     }
@@ -55,7 +55,7 @@ impl Runner<'_> {
     /// Gives every node its own timers back. One that does not answer is named; its note stays, so that a later
     /// `resume` tries again.
     pub(super) async fn restore_timers(&mut self) {
-        let mut told = Vec::new();
+        let mut changed = Vec::new();
         for node in self.connector.nodes() {
             let name = node.name.as_str();
             let Some(own) = self.noted(name, TIMERS).and_then(own_timers) else { continue };
@@ -65,7 +65,7 @@ impl Runner<'_> {
             }
             match self.set_provider_options(name, &option).await {
                 Ok(()) => {
-                    told.push(name.to_owned());
+                    changed.push(name.to_owned());
                     if let Err(error) = self.remember(name, TIMERS, Value::Null).await {
                         self.hint(
                             name,
@@ -81,9 +81,9 @@ impl Runner<'_> {
                 ),
             }
         }
-        if !told.is_empty() {
-            let text = format!("{}: group communication timers are as before.", told.join(", "));
-            self.tell(UpgradeEvent::run(EventKind::TimersRestored { nodes: told }, text));
+        if !changed.is_empty() {
+            let text = format!("{}: group communication timers are as before.", changed.join(", "));
+            self.tell(UpgradeEvent::run(EventKind::TimersRestored { nodes: changed }, text));
         }
     }
 

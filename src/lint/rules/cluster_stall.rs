@@ -1,8 +1,9 @@
 //! Statements that hold up every write of the cluster. Rules that know a reason, or a way out, speak in the place of this one.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
 use std::ops::Range;
+
+use foldhash::HashSet;
 
 use crate::ddl::ast::{AlterTable, Body, Clause, ColumnDef, Ident, LockWait, Operation, TypeName};
 use crate::ddl::model::{Applied, Column, same_name};
@@ -79,18 +80,22 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 /// What must be true of the indexes that the statement drops and makes again, where their current form is unknown: the server
 /// compares them.
 fn made_anew(unit: &Unit<'_>) -> Option<String> {
-    let (mut dropped, mut added) = (HashSet::new(), Vec::new());
+    let (mut dropped, mut added) = (Vec::new(), Vec::new());
     for operation in unit.ast.operations().into_iter().filter(|_| unit.before.is_none()) {
         match operation {
-            Operation::DropKey { name, .. } => drop(dropped.insert(name.value.to_lowercase())),
+            Operation::DropKey { name, .. } => dropped.push(name),
             Operation::AddKey(key) => added.push(key.written_name()?),
             _ => return None,
         }
     }
-    let known = !added.is_empty() && added.iter().all(|name| dropped.contains(&name.value.to_lowercase()));
-    let names: Vec<String> = added.into_iter().map(quoted).collect();
-    let have = if names.len() == 1 { "has" } else { "have" };
-    known.then(|| format!("{} {have} the same columns", names.join(" and ")))
+    let names = |keys: &[&Ident]| keys.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(" and ");
+    let have = if added.len() == 1 { "has" } else { "have" };
+    let lower: HashSet<String> = dropped.iter().map(|name| name.value.to_lowercase()).collect();
+    if !added.is_empty() && added.iter().all(|name| lower.contains(&name.value.to_lowercase())) {
+        return Some(format!("{} {have} the same columns", names(&added)));
+    }
+    // The same index under another name is renamed.
+    (added.len() == 1 && dropped.len() == 1).then(|| format!("{} has the same columns", names(&dropped)))
 }
 
 /// Whether a column gets another kind of type: that rewrites every row, whatever the character set is.
@@ -327,7 +332,8 @@ mod tests {
         let says =
             |sql| lint_finds(sql, "cluster-stall").message.contains("Nothing is built if `k` has the same columns");
         assert!(says("ALTER TABLE t DROP INDEX k, ADD INDEX k (a)"));
-        assert!(!says("ALTER TABLE t DROP INDEX k, ADD INDEX l (a)"));
+        assert!(says("ALTER TABLE t DROP INDEX k, ADD INDEX l (a)"), "the server renames it then");
+        assert!(!says("ALTER TABLE t DROP INDEX k, ADD INDEX l (a), ADD INDEX m (b)"));
         let two =
             lint_finds("ALTER TABLE t DROP INDEX k, DROP INDEX l, ADD INDEX k (a), ADD INDEX l (b)", "cluster-stall");
         assert!(two.message.contains("Nothing is built if `k` and `l` have the same columns today"), "{two:?}");

@@ -1,7 +1,8 @@
 //! Statements that delete rows: DROP TABLE, TRUNCATE and the like.
 
 use std::cell::LazyCell;
-use std::collections::{HashMap, HashSet};
+
+use foldhash::{HashMap, HashSet};
 
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation};
 use crate::ddl::{Loss, Lost};
@@ -93,7 +94,7 @@ fn makes_room(script: &Script<'_>, unit: &Unit<'_>) -> bool {
 
 /// Tables, in lower case, whose rows a query of the file copies elsewhere: where that stands, and whether it takes all of them.
 fn copied(script: &Script<'_>) -> HashMap<String, (usize, bool)> {
-    let mut copied = HashMap::new();
+    let mut copied = HashMap::default();
     for unit in &script.units {
         let Some((reach, tables)) = unit.copies() else { continue };
         for table in &tables {

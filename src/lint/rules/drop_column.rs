@@ -1,9 +1,10 @@
 //! DROP COLUMN.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use super::rename_column::has_new_name;
 use crate::ddl::ast::Operation;
+use crate::ddl::model::same_name;
 use crate::ddl::{Instead, Loss, Lost};
 use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
 
@@ -27,7 +28,9 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             if script.column_before(unit, Deed::MakesColumn, table, column) {
                 continue;
             }
-            let replaced = *then != Instead::Nothing || script.column_after(unit, Deed::MakesColumn, table, column);
+            let replaced = *then != Instead::Nothing
+                || script.column_after(unit, Deed::MakesColumn, table, column)
+                || renames_to(unit, column);
             // The file has changed rows, so it may have kept the values in another column.
             if replaced && script.writes_rows(table) {
                 continue;
@@ -61,6 +64,15 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     }
 }
 
+/// Whether the same statement gives the name to another column.
+fn renames_to(unit: &Unit<'_>, name: &str) -> bool {
+    unit.ast.operations().into_iter().any(|operation| match operation {
+        Operation::ChangeColumn { column, .. } => same_name(&column.name.value, name),
+        Operation::RenameColumn { to, .. } => same_name(&to.value, name),
+        _ => false,
+    })
+}
+
 /// Whether the column may be NULL today.
 fn allows_null(unit: &Unit<'_>, column: &str) -> bool {
     unit.before.as_ref().and_then(|table| table.column(column)).is_none_or(|column| column.nullable)
@@ -71,7 +83,7 @@ struct Added(HashMap<String, Vec<usize>>);
 
 impl Added {
     fn by(script: &Script<'_>) -> Self {
-        let mut added: HashMap<String, Vec<usize>> = HashMap::new();
+        let mut added: HashMap<String, Vec<usize>> = HashMap::default();
         for (at, unit) in script.units.iter().enumerate() {
             for operation in unit.ast.operations() {
                 if let Operation::AddColumn { column, .. } = operation {
@@ -109,6 +121,10 @@ mod tests {
         assert!(message(two).contains("new, empty one"));
         let renamed = "ALTER TABLE t DROP COLUMN a, ALGORITHM=INSTANT; ALTER TABLE t CHANGE b a INT, ALGORITHM=INSTANT";
         assert!(found("", renamed)[0].message.ends_with("Another one takes its name."));
+        let swap = "ALTER TABLE t DROP COLUMN a, RENAME COLUMN b TO a, ALGORITHM=INSTANT";
+        let drops = |sql: &str| found("", sql).into_iter().find(|finding| finding.rule == "drop-column");
+        assert!(drops(swap).unwrap().message.ends_with("Another one takes its name."));
+        assert_eq!(drops(&format!("UPDATE t SET b = a; {swap}")), None);
         let again = "ALTER TABLE t DROP COLUMN a, ADD COLUMN a BIGINT NOT NULL, ALGORITHM=INSTANT";
         let instead = |null: &str| {
             let found = found(&format!("CREATE TABLE t (id INT PRIMARY KEY, a INT {null})"), again);

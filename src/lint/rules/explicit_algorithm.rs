@@ -1,6 +1,6 @@
 //! ALTER TABLE without ALGORITHM.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
@@ -19,7 +19,7 @@ pub(in crate::lint) const RULE: Rule = Rule {
 };
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
-    let mut told = HashSet::new();
+    let mut reported = HashSet::default();
     for (unit, alter) in script.alters() {
         let only_renames =
             alter.operations().all(|operation| matches!(operation, Operation::RenameTable(_) | Operation::Keys(_)));
@@ -43,7 +43,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let depends = |operation| matches!(operation, &Operation::AddColumn { .. } | &Operation::DropColumn { .. });
         // One table that is not known is like the other: once for a file is enough.
         let may = script.may_block_instant && alter.operations().any(depends);
-        if !may || script.is_small(unit) || !told.insert(unit.direction) {
+        if !may || script.is_small(unit) || !reported.insert(unit.direction) {
             continue;
         }
         sink.report(

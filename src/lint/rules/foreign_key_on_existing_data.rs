@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_foreign_key_on_the_same_columns_is_told() {
+    fn a_second_foreign_key_on_the_same_columns_is_reported() {
         let table = "CREATE TABLE p (id INT PRIMARY KEY); \
                      CREATE TABLE t (id INT PRIMARY KEY, a INT, CONSTRAINT f FOREIGN KEY (a) REFERENCES p (id))";
         let says = |clauses: &str| {

@@ -1,6 +1,6 @@
 //! Foreign keys whose actions make nodes collide.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use crate::ddl::ast::{Body, Kind, Operation, References, ReferentialAction};
 use crate::lint::{Group, Rule, Script, Severity, Sink};
@@ -16,7 +16,7 @@ pub(in crate::lint) const RULE: Rule = Rule {
 };
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
-    let mut told = HashSet::new();
+    let mut reported = HashSet::default();
     for unit in &script.units {
         let (table, references): (_, Vec<&References>) = match &unit.ast.body {
             Body::CreateTable(create) if !create.temporary => {
@@ -45,7 +45,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         };
         // It is a matter of the schema's style: once for a file is enough.
-        if !told.insert(unit.direction) {
+        if !reported.insert(unit.direction) {
             continue;
         }
         sink.report(

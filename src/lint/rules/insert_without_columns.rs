@@ -1,6 +1,6 @@
 //! INSERT that names no columns.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use crate::ddl::model::Visibility;
 use crate::lint::unit::Verb;
@@ -19,7 +19,7 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
-    let mut told = HashSet::new();
+    let mut reported = HashSet::default();
     // A file of a history runs once, on the columns of that moment.
     let in_history = || script.context.among_others && (is_versioned(script.path) || names_its_version(script.path));
     for unit in &script.units {
@@ -47,7 +47,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         }
         // Once for a table is enough.
-        if !told.insert(dml.table.qualified(unit.database.as_deref())) || dml.keeps_version(unit) {
+        if !reported.insert(dml.table.qualified(unit.database.as_deref())) || dml.keeps_version(unit) {
             continue;
         }
         sink.report(

@@ -1,6 +1,6 @@
 //! Several rebuilds of one table.
 
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashSet};
 
 use super::foreign_key_on_existing_data::copies_for_the_check;
 use crate::ddl::ast::{AlterTable, Body, Ident, KeyType, Operation};
@@ -34,7 +34,7 @@ struct Joined {
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let mut chains: Vec<Chain<'_, '_>> = Vec::new();
     // The chain that a table's next rebuild belongs to.
-    let mut open: HashMap<(Direction, String), usize> = HashMap::new();
+    let mut open: HashMap<(Direction, String), usize> = HashMap::default();
     for unit in &script.units {
         if !open.is_empty() {
             for table in unit.written() {

@@ -1,6 +1,6 @@
 //! Statements that are known to break on the version that was named.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use crate::ddl::Algorithm;
 use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, TypeName};
@@ -26,11 +26,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     if bugs.is_empty() {
         return;
     }
-    let mut told = HashSet::new();
+    let mut reported = HashSet::default();
     for unit in &script.units {
         for bug in &bugs {
             // The way out is another release: once for a file is enough.
-            if !meets(bug.id, script, unit) || !told.insert((bug.id, unit.direction)) {
+            if !meets(bug.id, script, unit) || !reported.insert((bug.id, unit.direction)) {
                 continue;
             }
             let fixed: Vec<String> = bug.fixed_in.iter().map(ToString::to_string).collect();

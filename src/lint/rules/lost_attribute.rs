@@ -61,7 +61,12 @@ fn redefined<'u>(
         (unit.before.as_ref()?.column(&old.value)?, unit.after.as_ref()?.column(&written.name.value)?);
     // If nothing else changes, the removal is intended. If the column is dropped later, it does not matter.
     let meant = before.data_type == after.data_type && same_name(&before.name, &after.name);
-    let lost = lost(before, after, written);
+    let mut lost = lost(before, after, written);
+    // Only one row can have the default of a column that is the primary key.
+    let key = unit.before.as_ref()?.primary_key().map(|key| key.parts.as_slice());
+    if matches!((key, &before.default), (Some([part]), ColumnDefault::Literal(_)) if part.column == before.id) {
+        lost.retain(|lost| *lost != DEFAULT);
+    }
     (!lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name)).then_some(Redefined {
         before,
         after,
@@ -164,6 +169,13 @@ mod tests {
                 "{clause}"
             );
         }
+    }
+
+    #[test]
+    fn no_insert_relies_on_the_constant_default_of_a_primary_key() {
+        let table = "CREATE TABLE t (id INT NOT NULL DEFAULT 0 PRIMARY KEY)";
+        let found = found(table, "ALTER TABLE t MODIFY id BIGINT NOT NULL");
+        assert!(found.iter().all(|finding| finding.rule != "lost-attribute"), "{found:?}");
     }
 
     #[test]

@@ -65,7 +65,8 @@ pub(super) fn unknown_to_application<'c>(
         || column.generated.is_some()
         || column.row_start
         || column.row_end
-        || column.data_type.name == TypeName::Serial
+        // An ENUM gets its first member, also under a strict sql_mode (measured on 10.11.19).
+        || matches!(column.data_type.name, TypeName::Serial | TypeName::Enum)
         || column.on_update.is_some() && column.data_type.name == TypeName::Timestamp;
     // An application that has written the column before writes it still.
     let again = || {
@@ -114,6 +115,7 @@ mod tests {
         assert!(says("ADD COLUMN a INT", "MODIFY a INT NOT NULL"));
         assert!(says("ADD COLUMN a INT", "CHANGE a c INT NOT NULL"));
         assert!(!says("ADD COLUMN a INT", "MODIFY a INT NOT NULL DEFAULT 0"));
+        assert!(!says("ADD COLUMN a ENUM('x')", "MODIFY a ENUM('x') NOT NULL"));
         assert!(!says("ADD COLUMN b INT", "MODIFY a INT NOT NULL"));
     }
 

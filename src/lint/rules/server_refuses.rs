@@ -1,6 +1,6 @@
 //! Statements that the server will not take.
 
-use std::collections::HashSet;
+use foldhash::HashSet;
 
 use crate::ddl::ast::Kind;
 use crate::lint::unit::Trust;
@@ -22,9 +22,9 @@ const ELSEWHERE: &[&str] = &["not-in-version", "reserved-word", "sequence-cache"
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
-        let mut told = HashSet::new();
+        let mut reported = HashSet::default();
         let ours = unit.refusals.iter().filter(|refusal| !ELSEWHERE.contains(&refusal.code));
-        for refusal in ours.filter(|refusal| told.insert(&refusal.text)) {
+        for refusal in ours.filter(|refusal| reported.insert(&refusal.text)) {
             let span = refusal.span.map_or_else(|| unit.head(), |span| unit.range(span));
             if unit.trust != Trust::ByOrder {
                 let severity = if unit.trust == Trust::Certain { Severity::Error } else { Severity::Info };
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_the_text_is_told_once() {
+    fn a_mistake_in_the_text_is_reported_once() {
         lint_finds("ALTER TABLE t ALTER INDEX k INVISIBLE", "server-refuses");
         lint_finds("CREATE INDEX low ON t ((LOWER(name)))", "server-refuses");
         for sql in [

@@ -29,7 +29,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         };
         // Members that go have a rule of their own.
         let members = !before.data_type.members.is_empty() && !after.data_type.members.is_empty();
-        if !members && fit(&before.data_type, &after.data_type) != Fit::Whole {
+        let fit = fit(&before.data_type, &after.data_type);
+        if !members && fit != Fit::Whole {
             let codes = ["too-long", "out-of-range"];
             let question = codes.iter().find_map(|code| script.ask(unit, Some(clause), code));
             if let Some((from, to)) = only_longer(&before.data_type, &after.data_type) {
@@ -59,11 +60,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 None if same => "the server's character set".to_owned(),
                 _ => data_type.to_string(),
             };
+            let numbered = !old_type.members.is_empty() && fit == Fit::Cut;
+            let happens = match fit {
+                _ if numbered => "each member becomes its number, without an error",
+                Fit::Cut => "values may be rounded or cut without an error",
+                _ => "the statement fails at the first one that does not fit; without strict mode the value is cut",
+            };
             sink.report(
                 unit.range(column.data_type.span),
                 format!(
-                    "`{}` of {} goes from {} to {}, which does not hold all its values: the statement fails at the first \
-                     one that does not fit; without strict mode the value is cut.{wait}",
+                    "`{}` of {} goes from {} to {}, which does not hold all its values: {happens}.{wait}",
                     old.value,
                     unit.quoted(&alter.table),
                     called(old_type),
@@ -73,7 +79,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             .tells(Problem::Stall)
             .column(&old.value)
             .help("Add a new column and move the values in batches, or make sure that all values fit.")
-            .asks(question);
+            .asks(question.filter(|_| !numbered));
         }
     }
 }
@@ -96,6 +102,17 @@ mod tests {
         let found = found(table, "ALTER TABLE t MODIFY a TEXT CHARACTER SET utf8mb4");
         let rules: Vec<_> = found.iter().map(|finding| (finding.rule, finding.severity)).collect();
         assert_eq!(rules, [("cluster-stall", Severity::Warning), ("type-narrowing", Severity::Info)], "{found:#?}");
+    }
+
+    #[test]
+    fn a_loss_without_an_error_is_called_so() {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b ENUM('5', '7'))";
+        for (clause, says) in
+            [("a FLOAT", "rounded or cut without"), ("b INT", "its number"), ("a TINYINT", "fails at")]
+        {
+            let found = found(table, &format!("ALTER TABLE t MODIFY {clause}"));
+            assert!(found[0].message.contains(says), "{found:?}");
+        }
     }
 
     #[test]

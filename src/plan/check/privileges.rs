@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{AHEAD, Check, Look, Notes, Scene, Stage, Verdict};
-use crate::plan::accounts::only_looks;
+use crate::ddl::ast::Kind;
+use crate::plan::accounts::is_read_only;
 use crate::plan::facts::{NodeFacts, TableName};
+use crate::plan::privileges::routine_word;
 use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, TableCopy, When};
 use crate::sql::ServerVersion;
 
@@ -33,7 +35,7 @@ struct Lack<'a> {
 #[derive(Default)]
 struct MissingGrants<'a> {
     missing: BTreeMap<(Level, &'a str), Lack<'a>>,
-    untold: BTreeSet<(usize, &'a str, &'a str)>,
+    unknown: BTreeSet<(usize, &'a str, &'a str)>,
 }
 
 fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
@@ -54,11 +56,11 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
     }
     for ((on, account), lack) in found.missing {
         let what = format!("{} ON {on}", lack.privileges.join(", "));
-        // To plan takes an account that may look; to run the plan takes one that may do what stands in it.
+        // A read-only account can plan. Only running the plan needs these privileges.
         let verdict = if notes.stage == Stage::Plan { Verdict::Warned } else { Verdict::Unseen };
-        // One that is to look only stays like that.
-        let advice = match scene.seen().any(|(_, facts)| facts.account == account && only_looks(facts)) {
-            true => "This account may only look. Name one that may change in schema.toml: change_defaults_file. `schema init \
+        // A read-only account should stay read-only.
+        let advice = match scene.seen().any(|(_, facts)| facts.account == account && is_read_only(facts)) {
+            true => "This account is read-only. Name one that may change the schema in schema.toml: change_defaults_file. `schema init \
                      --create-accounts` makes it."
                 .to_owned(),
             false => format!("GRANT {what} TO {account}; docs/privileges.md lists what each command needs."),
@@ -70,7 +72,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
             advice,
         );
     }
-    for (index, why, account) in found.untold {
+    for (index, why, account) in found.unknown {
         notes.add(
             Verdict::Warned,
             None,
@@ -115,7 +117,7 @@ impl<'a> MissingGrants<'a> {
             }
             match (&need.unsure, need.any.first()) {
                 (Some(why), _) => {
-                    self.untold.insert((statement.index, why, &facts.account));
+                    self.unknown.insert((statement.index, why, &facts.account));
                 }
                 (None, Some(right)) => self.require(node, facts, &right.privilege, &right.on, reason(&need.when)),
                 (None, None) => {}
@@ -230,6 +232,9 @@ fn reason(when: &When) -> &'static str {
 
 /// The routine that a statement makes: its kind in upper case, and `db.name`.
 fn makes(statement: &PlannedStatement) -> Option<(String, String)> {
-    let kind = statement.kind.name().strip_prefix("create_")?;
-    Some((kind.replace('_', " ").to_uppercase(), statement.object.clone()?))
+    use Kind as K;
+    let makes =
+        matches!(statement.kind, K::CreateProcedure | K::CreateFunction | K::CreatePackage | K::CreatePackageBody);
+    let kind = makes.then(|| routine_word(statement.kind))?;
+    Some((kind.to_owned(), statement.object.clone()?))
 }

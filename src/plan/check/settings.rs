@@ -46,7 +46,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
             values.entry(facts.global(global).unwrap_or("not there")).or_default().push(name);
         }
         if values.len() > 1 {
-            let told: Vec<String> = values
+            let groups: Vec<String> = values
                 .iter()
                 .map(|(value, nodes)| {
                     let value = if value.is_empty() { "empty" } else { value };
@@ -56,7 +56,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
             notes.add(
                 Verdict::Failed,
                 None,
-                format!("{global} differs: {}.", told.join("; ")),
+                format!("{global} differs: {}.", groups.join("; ")),
                 "Set it to the same value on all nodes: the same statement could do different things on them.",
             );
         }

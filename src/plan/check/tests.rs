@@ -443,10 +443,10 @@ fn any_one_of_several_rights_will_do_and_what_cannot_be_told_is_said() {
     assert!(lacks(&plan, OLD, &[], &[], |_| {}).is_empty());
     let reads = need(&[("SELECT", Level::Everything)], When::Always, Some("what its query reads"));
     let plan = needing(Kind::CreateView, vec![reads]);
-    let untold = lacks(&plan, OLD, &[], &[], |_| {});
+    let unknown = lacks(&plan, OLD, &[], &[], |_| {});
     assert!(
-        untold.len() == 1 && untold[0].starts_with("Warned Whether 'schema'@'%' may run statement 1"),
-        "{untold:?}"
+        unknown.len() == 1 && unknown[0].starts_with("Warned Whether 'schema'@'%' may run statement 1"),
+        "{unknown:?}"
     );
     assert!(lacks(&plan, OLD, &["SELECT"], &[], |_| {}).is_empty());
     let nobody_knows = needing(Kind::CreateCatalog, vec![need(&[], When::Always, Some("what the server asks for"))]);

@@ -353,13 +353,10 @@ impl Reader<'_> {
         use Kind as K;
         let Some(name) = tree.objects.first() else { return };
         let Some(database) = name.database_or(self.database).map(ToOwned::to_owned) else { return };
-        let kind = match tree.kind {
-            K::CreateFunction | K::AlterFunction | K::DropFunction => "FUNCTION",
-            K::CreatePackage | K::DropPackage => "PACKAGE",
-            K::CreatePackageBody | K::DropPackageBody => "PACKAGE BODY",
-            _ => "PROCEDURE",
+        let routine = Level::Routine {
+            kind: routine_word(tree.kind).to_owned(),
+            name: TableName::new(&database, &name.name.value),
         };
-        let routine = Level::Routine { kind: kind.to_owned(), name: TableName::new(&database, &name.name.value) };
         let mut any = vec![right("ALTER ROUTINE", routine), right("ALTER ROUTINE", Level::Database(database))];
         if tree.kind == K::DropFunction && name.database.is_none() {
             // It may be one of a library.
@@ -421,6 +418,17 @@ impl Reader<'_> {
         if !self.needs.contains(&need) {
             self.needs.push(need);
         }
+    }
+}
+
+/// What GRANT calls the routine that a statement is about.
+pub(super) fn routine_word(kind: Kind) -> &'static str {
+    use Kind as K;
+    match kind {
+        K::CreateFunction | K::AlterFunction | K::DropFunction => "FUNCTION",
+        K::CreatePackage | K::DropPackage => "PACKAGE",
+        K::CreatePackageBody | K::DropPackageBody => "PACKAGE BODY",
+        _ => "PROCEDURE",
     }
 }
 

@@ -72,9 +72,9 @@ fn placed(files: &[LintedFile]) -> Vec<Placed<'_>> {
         // Counted on from finding to finding, so that a long line is not counted again for each.
         let mut known = (0, lines.position(&file.text, 0));
         for (finding, fingerprint) in file.findings.iter().zip(prints) {
-            let start = lines.position_behind(&file.text, known, finding.span.start);
+            let start = lines.position_after(&file.text, known, finding.span.start);
             known = (finding.span.start, start);
-            let end = lines.position_behind(&file.text, known, finding.span.end);
+            let end = lines.position_after(&file.text, known, finding.span.end);
             let also = finding.also.iter().map(|place| lines.line(place.span.start)).collect();
             all.push(Placed { file, finding, start, end, also, fingerprint });
         }

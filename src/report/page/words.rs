@@ -6,7 +6,7 @@ use super::Story;
 use crate::plan::{Method, Plan, seconds};
 use crate::report::run::{headline, next_step};
 use crate::report::track::{Note, Stage, stage_of};
-use crate::run::{Outcome, Place, Record, goes_on};
+use crate::run::{Outcome, Place, Record, RunKind, RunState};
 use crate::upgrade::Entry;
 
 /// How the run ended, for a person.
@@ -26,32 +26,34 @@ pub(super) struct Verdict {
 pub(super) fn verdict(story: &Story) -> Verdict {
     let outcome: Option<Outcome> = serde_json::from_value(story.summary["outcome"].clone()).ok();
     let going_on =
-        if story.kind == "balancer-check" { "put the node back into service" } else { "go on where it stopped" };
-    let again = (story.kind == "migrate").then_some(("schema migrate -- COMMAND", "go on where it was cut off"));
-    let (class, pill, next) = match (story.state.as_str(), outcome) {
-        ("done", _) => ("good", "Done", None),
-        ("rolled_back", _) => ("good", "Rolled back", None),
-        ("running", _) => ("", "In progress", Some(("schema status --follow", "see it live"))),
-        ("stopped" | "resumable", _) => ("warn", "Stopped half-way", Some((goes_on(&story.kind), going_on))),
-        ("cut_off", _) => ("warn", "Cut off", again),
-        ("undone", _) => ("bad", "Failed, and undone", None),
-        ("failed", _) => ("bad", "Failed", None),
-        ("refused", _) => ("bad", "Refused", None),
-        ("unobservable", _) => ("bad", "Not begun", None),
-        ("forgotten", _) => ("", "Closed by hand", None),
+        if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
+    let again = (story.kind == RunKind::Migrate).then_some(("schema migrate -- COMMAND", "go on where it was cut off"));
+    let (class, pill, next) = match story.state {
+        RunState::Done => ("good", "Done", None),
+        RunState::RolledBack => ("good", "Rolled back", None),
+        RunState::Running => ("", "In progress", Some(("schema status --follow", "see it live"))),
+        RunState::Stopped => ("warn", "Stopped half-way", Some((story.kind.resume_command(), going_on))),
+        RunState::CutOff => ("warn", "Cut off", again),
+        RunState::Undone => ("bad", "Failed, and undone", None),
+        RunState::Failed => ("bad", "Failed", None),
+        RunState::Refused => ("bad", "Refused", None),
+        RunState::Unobservable => ("bad", "Not begun", None),
+        RunState::Forgotten => ("", "Closed by hand", None),
         _ => ("bad", "A person must look", outcome.and_then(next_step)),
     };
-    let sentence = match (story.kind.as_str(), story.state.as_str(), outcome) {
-        (_, "running", _) => "",
-        ("upgrade", "done", _) => "Every node runs the new version and is in service.",
-        ("balancer-check", "done", _) => "A node was drained and is back in rotation. No schema was changed.",
-        ("apply", _, Some(outcome)) => headline(outcome, false),
+    let sentence = match (story.kind, story.state, outcome) {
+        (_, RunState::Running, _) => "",
+        (RunKind::Upgrade, RunState::Done, _) => "Every node runs the new version and is in service.",
+        (RunKind::BalancerCheck, RunState::Done, _) => {
+            "A node was drained and is back in rotation. No schema was changed."
+        }
+        (RunKind::Apply, _, Some(outcome)) => headline(outcome, false),
         _ => "",
     };
     let sentence = sentence.to_owned();
     let text = |key: &str| story.summary[key].as_str().unwrap_or_default();
     let why = if text("text").is_empty() { text("reason") } else { text("text") };
-    let why = if class.is_empty() && why.is_empty() && story.state == "running" {
+    let why = if class.is_empty() && why.is_empty() && story.state == RunState::Running {
         "It has not ended yet. This page shows what was recorded so far.".to_owned()
     } else {
         why.to_owned()

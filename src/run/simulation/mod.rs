@@ -297,7 +297,7 @@ impl Cluster {
     }
 
     /// Everything that was away is back, and nobody meddles any more.
-    fn mend(&mut self) {
+    fn repair(&mut self) {
         for node in &mut self.nodes {
             (node.away, node.down, node.joining, node.odd) = (0, false, 0, false);
         }

@@ -84,7 +84,7 @@ fn nodes_that_differ_are_not_taken_back_one_by_one_where_rows_would_be_lost() {
 }
 
 #[test]
-fn a_node_that_ignored_the_inverse_is_mended() {
+fn a_node_that_ignored_the_inverse_is_repaired() {
     let plan = plan(&[TOI], true);
     let mut cluster = Cluster::new(3);
     let mut journal = State::fresh(&plan);
@@ -130,7 +130,7 @@ fn a_run_is_done_only_when_the_last_look_says_so() {
                 // The action before the last one, which is the survey.
                 let ending = end_of(with(&plan, &mut cluster, &mut journal, last - 1, luck));
                 assert_eq!(ending.outcome, expected, "{luck:?} {ending:?}");
-                cluster.mend();
+                cluster.repair();
                 cluster.nodes[node].serving = true;
                 let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
                 assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{luck:?} {ending:?}");
@@ -139,7 +139,7 @@ fn a_run_is_done_only_when_the_last_look_says_so() {
     }
 }
 
-/// Told to stop when everything is done, a run says so only if that is what it sees.
+/// SessionFacts to stop when everything is done, a run says so only if that is what it sees.
 #[test]
 fn a_stop_at_the_very_end_is_no_excuse_for_not_looking() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
@@ -226,7 +226,7 @@ fn a_run_that_stops_brings_its_node_home_whatever_becomes_of_the_others() {
                         let home = it.serving && !it.desync && it.running.is_none();
                         assert!(home, "{luck:?} at {at}, stopped {later} later: {number} {it:?} {ending:?}");
                     }
-                    cluster.mend();
+                    cluster.repair();
                     if !ending.outcome.is_final() {
                         let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
                         assert_eq!(ending.outcome, Outcome::Done, "{luck:?} at {at}: {ending:?} {cluster:?}");
@@ -271,7 +271,7 @@ fn a_statement_that_no_kill_ends_is_named_and_left() {
     let ending = end_of(process(&mut machine, &mut cluster, &mut lucks, &mut journal));
     assert_eq!(ending.outcome, Outcome::Resumable, "{ending:?}");
     assert!(ending.left.iter().any(|left| left.contains("may still be running on node n1")), "{ending:?}");
-    cluster.mend();
+    cluster.repair();
     let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
     assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{ending:?}");
 }
@@ -314,7 +314,7 @@ fn a_node_that_restarts_gets_the_conversion_window_back_before_anything_else() {
                 let mut machine = Machine::new(plan.clone(), journal.clone());
                 let exit = process(&mut machine, &mut cluster, &mut lucks, &mut journal);
                 if !matches!(&exit, Exit::Ended(ending) if ending.outcome.is_final()) {
-                    cluster.mend();
+                    cluster.repair();
                     let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
                     assert_eq!(ending.outcome, Outcome::Done, "{at} {node} {stop:?} {ending:?} {cluster:?}");
                 }
@@ -358,7 +358,7 @@ proptest! {
                 }
             }
         }
-        cluster.mend();
+        cluster.repair();
         if !over {
             let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
             prop_assert_eq!(ending.outcome, Outcome::Done, "{:?} {:?}", ending, cluster);

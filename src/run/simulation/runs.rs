@@ -113,7 +113,7 @@ proptest! {
 }
 
 #[test]
-fn a_node_that_ignored_a_toi_statement_is_mended_by_rsu() {
+fn a_node_that_ignored_a_toi_statement_is_repaired_by_rsu() {
     let plan = plan(&[(Method::Toi, 1, false)], true);
     let mut cluster = Cluster::new(3);
     cluster.deaf = Some(1);

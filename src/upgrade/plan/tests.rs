@@ -272,13 +272,13 @@ fn a_quick_join_is_told_from_a_slow_one() {
         });
     };
     check(quick, "join-stall", Finding::Pass);
-    let told = |case: &mut Case, evict: &str| {
+    let evicts = |case: &mut Case, evict: &str| {
         (case.around.quick_timers, case.around.start_takes_join_options) = (true, true);
         case.facts(0).provider_options.insert("evs.auto_evict".to_owned(), evict.to_owned());
     };
-    check(|case| told(case, "0"), "join-stall", Finding::Pass);
+    check(|case| evicts(case, "0"), "join-stall", Finding::Pass);
     // Where late members are put out, the timers are left alone.
-    check(|case| told(case, "5"), "join-stall", Finding::Warning);
+    check(|case| evicts(case, "5"), "join-stall", Finding::Warning);
     // The running nodes alone are not enough: the one that comes back has timers of its own.
     let plan = check(|case| case.around.quick_timers = true, "join-stall", Finding::Warning);
     assert!(crate::upgrade::human(&plan).contains("{join_options}"));

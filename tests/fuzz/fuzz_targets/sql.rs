@@ -22,7 +22,7 @@ fuzz_target!(|input: (u8, &[u8])| {
         at = piece.span.end;
         if let Content::Statement(statement) = piece.content {
             let parsed = ddl::parse(statement.text, statement.dialect);
-            parsed.operations_json(statement.text);
+            parsed.clause_summaries(statement.text);
             catalog.apply(&parsed, statement.text, statement.database.as_deref());
         }
     }

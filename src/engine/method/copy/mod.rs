@@ -260,7 +260,7 @@ impl Executor<'_> {
             )));
         }
         // The triggers go first: without the table that they write to, every write of the application would fail.
-        let mut told = self.drop_triggers(names, &left).await?;
+        let mut dropped = self.drop_triggers(names, &left).await?;
         let mut drops: Vec<String> = Vec::new();
         if left.iter().any(|it| it.new) {
             drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.new)));
@@ -275,9 +275,9 @@ impl Executor<'_> {
             }
             session.close().await;
         }
-        told.append(&mut drops);
-        if !told.is_empty() {
-            self.hint(format!("Cleared away: {}.", told.join("; ")));
+        dropped.append(&mut drops);
+        if !dropped.is_empty() {
+            self.hint(format!("Cleared away: {}.", dropped.join("; ")));
         }
         let deadline = Instant::now() + SESSIONS_END_WITHIN;
         while all_traces(&mut self.nodes, names).await?.iter().any(|it| !it.none()) {
@@ -292,17 +292,17 @@ impl Executor<'_> {
     /// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER
     /// IF EXISTS reaches no other node (seen on 10.11.19).
     async fn drop_triggers(&mut self, names: &Names, left: &[Traces]) -> Result<Vec<String>, ClusterError> {
-        let mut told: Vec<String> = Vec::new();
+        let mut dropped: Vec<String> = Vec::new();
         for (node, it) in left.iter().enumerate() {
             for trigger in &it.triggers {
                 let drop = format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(&names.database), quote_name(trigger));
                 self.drop_trigger(node, &names.database, trigger, Log::ForReplicas).await?;
-                if !told.contains(&drop) {
-                    told.push(drop);
+                if !dropped.contains(&drop) {
+                    dropped.push(drop);
                 }
             }
         }
-        Ok(told)
+        Ok(dropped)
     }
 
     /// Ends the tool's sessions on every node, and waits until none is left. A tool whose process is dead may still have a

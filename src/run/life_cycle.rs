@@ -1,0 +1,134 @@
+//! What a run is for and how far it has come, in the words of the journal. All commands that take the lease share them.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::ending::Outcome;
+
+/// The command that a run belongs to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunKind {
+    /// `schema apply`, or one change of a migration tool.
+    #[default]
+    Apply,
+    /// `schema upgrade run`.
+    Upgrade,
+    /// `schema balancer check`.
+    BalancerCheck,
+    /// `schema lock`.
+    Lock,
+    /// `schema migrate`.
+    Migrate,
+    /// `schema plan --calibrate`.
+    Calibrate,
+    /// A later version of this program wrote it.
+    Other,
+}
+
+impl RunKind {
+    /// They change nothing themselves, so nothing is left to be done when their process dies.
+    pub(crate) const HARMLESS: [Self; 3] = [Self::Lock, Self::Migrate, Self::Calibrate];
+
+    /// The command that continues such a run after it has stopped.
+    pub(crate) fn resume_command(self) -> &'static str {
+        match self {
+            Self::Upgrade => "schema upgrade resume",
+            Self::BalancerCheck => "schema balancer check",
+            _ => "schema resume",
+        }
+    }
+}
+
+/// How far a run has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RunState {
+    /// It has not recorded an end. Its process may have died.
+    #[default]
+    Running,
+    /// It stopped half-way, and can be resumed.
+    Stopped,
+    /// It stopped, and the outcome of a step is unknown.
+    Unknown,
+    /// It did what was planned.
+    Done,
+    /// It was taken back, because the user asked for it.
+    RolledBack,
+    /// A precondition did not hold, and nothing was changed.
+    Refused,
+    /// Something could not be seen, and nothing was changed.
+    Unobservable,
+    /// It failed, and everything is as before.
+    Undone,
+    /// A migration tool or a calibration failed.
+    Failed,
+    /// A person closed it by hand.
+    Forgotten,
+    /// Its process died, and left nothing to be done. Only a report says so; the journal still has `running`.
+    CutOff,
+    /// A later version of this program wrote it.
+    Other,
+}
+
+impl RunState {
+    /// Something is left to be done or decided.
+    pub(crate) const OPEN: [Self; 3] = [Self::Running, Self::Stopped, Self::Unknown];
+}
+
+impl From<Outcome> for RunState {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Done => Self::Done,
+            Outcome::RolledBack => Self::RolledBack,
+            Outcome::Refused => Self::Refused,
+            Outcome::Unobservable => Self::Unobservable,
+            Outcome::Undone => Self::Undone,
+            Outcome::Resumable => Self::Stopped,
+            Outcome::Unknown => Self::Unknown,
+        }
+    }
+}
+
+impl fmt::Display for RunKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+impl fmt::Display for RunState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// Reads a word of the journal.
+impl From<&str> for RunKind {
+    fn from(word: &str) -> Self {
+        serde_json::from_value(word.into()).unwrap_or(Self::Other)
+    }
+}
+
+/// Reads a word of the journal.
+impl From<&str> for RunState {
+    fn from(word: &str) -> Self {
+        serde_json::from_value(word.into()).unwrap_or(Self::Other)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_are_those_that_journals_hold() {
+        for word in ["apply", "upgrade", "balancer-check", "lock", "migrate", "calibrate"] {
+            assert_eq!(RunKind::from(word).to_string(), word);
+        }
+        for word in "running stopped unknown done rolled_back refused unobservable undone failed forgotten".split(' ') {
+            assert_eq!(RunState::from(word).to_string(), word);
+        }
+        assert!(!RunKind::HARMLESS.contains(&RunKind::from("of-tomorrow")), "an unknown run must be ended");
+    }
+}
