@@ -36,7 +36,7 @@ impl ExitCode {
     }
 
     /// What it says, for `--help`; `docs/exit-codes.md` says more.
-    pub const fn meaning(self) -> &'static str {
+    pub(crate) const fn meaning(self) -> &'static str {
         match self {
             Self::Done => "done",
             Self::No => "the answer is no: findings, a difference, or a refusal in a plan",
@@ -114,7 +114,7 @@ impl Failure {
     }
 
     /// A wrong command line or configuration (exit 2).
-    pub fn usage(message: impl Into<String>) -> Self {
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self::new(ExitCode::Usage, message)
     }
 
@@ -124,7 +124,7 @@ impl Failure {
     }
 
     /// Something that had to be seen could not be seen (exit 4).
-    pub fn unobservable(message: impl Into<String>) -> Self {
+    pub(crate) fn unobservable(message: impl Into<String>) -> Self {
         Self::new(ExitCode::Unobservable, message)
     }
 

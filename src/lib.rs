@@ -25,7 +25,7 @@ pub mod queries;
 pub mod report;
 pub mod run;
 pub mod sql;
-pub mod upgrade;
+mod upgrade;
 pub mod verify;
 
 // Edges.
@@ -33,8 +33,8 @@ pub mod balancer;
 pub mod cli;
 pub mod cluster;
 pub mod config;
-pub mod endpoint;
+mod endpoint;
 pub mod engine;
-pub mod host;
+mod host;
 pub mod sandbox;
 mod wire;

@@ -67,7 +67,7 @@ impl Fleet {
 
     /// What somebody has to consent to (`--accept no-balancer`) when no balancer, or not every one, can be told to
     /// drain; `None` when all can.
-    pub fn consent(&self) -> Option<&'static str> {
+    pub(crate) fn consent(&self) -> Option<&'static str> {
         self.unguarded.then_some(
             "No load balancer is configured (kind none, or no [[balancer]] at all), so clients cannot be moved away \
              from a node. Clients that connect directly stay: remove the node from their configuration before its \
@@ -129,7 +129,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The balancer that is missing here.
-    pub fn has_all_of(&self, saved: &FleetSaved) -> Result<(), Error> {
+    pub(crate) fn has_all_of(&self, saved: &FleetSaved) -> Result<(), Error> {
         let Some(label) = self.missing_here(saved) else { return Ok(()) };
         Err(Error::new(
             Trouble::Refused,
@@ -222,7 +222,7 @@ impl Fleet {
     }
 
     /// As [`Fleet::observe`], in the middle of a run: one that is being restarted is asked again for a while.
-    pub async fn observe_patiently(&self) -> Vec<(String, Result<View, Error>)> {
+    pub(crate) async fn observe_patiently(&self) -> Vec<(String, Result<View, Error>)> {
         let mut views = Vec::new();
         for balancer in &self.balancers {
             views.push((balancer.label().to_owned(), patiently(|| balancer.observe()).await));
@@ -252,7 +252,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When a balancer cannot be seen.
-    pub async fn out_of(&self, node: &str) -> Result<Vec<String>, Error> {
+    pub(crate) async fn out_of(&self, node: &str) -> Result<Vec<String>, Error> {
         let mut out = Vec::new();
         for balancer in &self.balancers {
             if !patiently(|| balancer.observe()).await?.serves(node) {
@@ -296,7 +296,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When too few would, or when a balancer cannot be seen.
-    pub async fn spare(&self, node: &str) -> Result<(), Error> {
+    pub(crate) async fn spare(&self, node: &str) -> Result<(), Error> {
         for balancer in &self.balancers {
             let view = patiently(|| balancer.check()).await?;
             let others: Vec<&str> = view.others_usable(node).collect();
@@ -451,7 +451,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When a balancer cannot be seen.
-    pub async fn is_shut_again(&self, saved: &FleetSaved) -> Result<bool, Error> {
+    pub(crate) async fn is_shut_again(&self, saved: &FleetSaved) -> Result<bool, Error> {
         for balancer in &self.balancers {
             if balancer.is_shut(&saved.node, self.state(balancer.as_ref(), saved)?).await? {
                 return Ok(true);
@@ -464,7 +464,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The balancer that failed.
-    pub async fn end_sessions(&self, saved: &FleetSaved) -> Result<(), Error> {
+    pub(crate) async fn end_sessions(&self, saved: &FleetSaved) -> Result<(), Error> {
         for balancer in &self.balancers {
             patiently(|| balancer.end_sessions(&saved.node)).await?;
         }

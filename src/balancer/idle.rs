@@ -189,7 +189,7 @@ fn idle_for(pause: Duration, clients: &[Client]) -> Vec<Client> {
 }
 
 /// Counts connections by user and host, for a message: `app@10.0.0.9 (3), cron@db7 (1)`.
-pub fn by_user_and_host(clients: &[Client]) -> String {
+pub(crate) fn by_user_and_host(clients: &[Client]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for client in clients {
         let host = match client.host.rsplit_once(':') {

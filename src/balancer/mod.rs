@@ -30,7 +30,7 @@ pub use empty::{Clients, Emptied, Progress};
 pub use error::{Error, Trouble};
 pub use find::find;
 pub use fleet::{Fleet, FleetSaved, Permit};
-pub use idle::{Client, Next, Proof, Rules, by_user_and_host};
+pub use idle::{Client, Next, Proof, Rules};
 pub use view::{NodeView, Place, Standing, View};
 
 /// Every address of every node, `IP:PORT`.

@@ -31,7 +31,7 @@ impl View {
     }
 
     /// The nodes other than `node` that take new sessions now, or would as soon as `node` does not (backups).
-    pub fn others_usable<'a>(&'a self, node: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn others_usable<'a>(&'a self, node: &'a str) -> impl Iterator<Item = &'a str> {
         self.nodes.iter().filter(move |view| view.node != node && view.standing.is_usable()).map(|view| &*view.node)
     }
 }

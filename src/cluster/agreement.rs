@@ -24,7 +24,7 @@ pub struct Agreement {
 
 /// Reads all nodes and compares them. Where they differ, waits until each has applied what is on its way, and reads the
 /// databases concerned again: what differs both times differs.
-pub async fn agreement(connector: &Connector, scope: &Scope) -> Agreement {
+pub(crate) async fn agreement(connector: &Connector, scope: &Scope) -> Agreement {
     let (snapshots, missing) = read(connector, scope).await;
     let mut comparison = compare(&snapshots);
     if !comparison.differences.is_empty() {

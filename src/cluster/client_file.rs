@@ -15,7 +15,7 @@ impl Connector {
     ///
     /// # Errors
     /// When that library cannot keep to the settings.
-    pub fn client_file(&self, node: &Node, encrypted: bool, init: &str) -> Result<SecretString, ClusterError> {
+    pub(crate) fn client_file(&self, node: &Node, encrypted: bool, init: &str) -> Result<SecretString, ClusterError> {
         let (credentials, tls) = (self.credentials(), &self.credentials().tls);
         let mut lines = vec!["[client]".to_owned(), "default-character-set=utf8mb4".to_owned()];
         let mut add = |key: &str, value: &str| lines.push(format!("{key}={}", quoted(value)));

@@ -106,7 +106,7 @@ impl Connector {
     }
 
     /// Looks at every node at the same time; what was seen comes in the nodes' order.
-    pub async fn look_at_all<T>(
+    pub(crate) async fn look_at_all<T>(
         &self,
         look: impl AsyncFn(&mut Session) -> Result<T, ClusterError>,
     ) -> Vec<Result<T, ClusterError>> {
@@ -114,12 +114,12 @@ impl Connector {
     }
 
     /// Does something with every node at the same time; the answers come in the nodes' order.
-    pub async fn on_every_node<T>(&self, work: impl AsyncFn(&Node) -> T) -> Vec<T> {
+    pub(crate) async fn on_every_node<T>(&self, work: impl AsyncFn(&Node) -> T) -> Vec<T> {
         join_all(self.nodes.iter().map(|node| work(node))).await
     }
 
     /// The cluster as a question names it: by its own name, and by the addresses of its nodes.
-    pub async fn cluster_name(&self) -> String {
+    pub(crate) async fn cluster_name(&self) -> String {
         let addresses: Vec<String> = self.nodes.iter().map(|node| node.address.to_string()).collect();
         let addresses = addresses.join(", ");
         for node in &self.nodes {

@@ -78,7 +78,7 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
 
 /// The nodes, with those named by address renamed to their name in the cluster. A node that reports no name, or
 /// another node's name, keeps its address.
-pub async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> Vec<Node> {
+pub(crate) async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> Vec<Node> {
     let names = join_all(nodes.iter().map(async |node| {
         if node.name != node.address.to_string() {
             return None;

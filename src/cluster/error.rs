@@ -111,22 +111,22 @@ impl ClusterError {
     }
 
     /// Whether the server ended a query because its time was over (ER_STATEMENT_TIMEOUT).
-    pub fn is_too_late(&self) -> bool {
+    pub(crate) fn is_too_late(&self) -> bool {
         self.code() == Some(1969)
     }
 
     /// Whether the node takes no statements now, because it has lost the cluster: it did nothing (ER_UNKNOWN_COM_ERROR).
-    pub fn is_not_ready(&self) -> bool {
+    pub(crate) fn is_not_ready(&self) -> bool {
         self.code() == Some(1047)
     }
 
     /// Whether a query names a column or a table that is not there (ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE).
-    pub fn names_nothing(&self) -> bool {
+    pub(crate) fn names_nothing(&self) -> bool {
         matches!(self.code(), Some(1054 | 1146))
     }
 
     /// Whether a privilege is missing (1044, 1142, 1143, 1227, 1370, 1410).
-    pub fn is_denied(&self) -> bool {
+    pub(crate) fn is_denied(&self) -> bool {
         matches!(self.code(), Some(1044 | 1142 | 1143 | 1227 | 1370 | 1410))
             || matches!(self, Self::Connect { reason: ConnectReason::Denied, .. })
     }
@@ -140,7 +140,7 @@ impl ClusterError {
     }
 
     /// The server's own words, without our additions.
-    pub fn server_message(&self) -> Option<&str> {
+    pub(crate) fn server_message(&self) -> Option<&str> {
         match self {
             Self::Server { message, .. } => Some(message),
             _ => None,
@@ -159,7 +159,7 @@ impl ClusterError {
     }
 
     /// Whether no session came about.
-    pub fn is_connect(&self) -> bool {
+    pub(crate) fn is_connect(&self) -> bool {
         matches!(self, Self::Connect { .. })
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-pub use inner::WITHIN;
+pub(crate) use inner::WITHIN;
 
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
@@ -57,7 +57,7 @@ pub struct RunRow {
 
 impl RunRow {
     /// Whether something is left to be done or decided.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         RunState::OPEN.contains(&self.state)
     }
 }
@@ -130,7 +130,7 @@ impl Journal {
     }
 
     /// The journal as some node knows it now: a moment old, perhaps, but readable while a statement in TOI holds everything up.
-    pub fn as_known(connector: Connector, database: &str) -> Self {
+    pub(crate) fn as_known(connector: Connector, database: &str) -> Self {
         Self { causal: false, ..Self::new(connector, database) }
     }
 
@@ -140,7 +140,7 @@ impl Journal {
     }
 
     /// Writes go through any node but this one from now on.
-    pub async fn avoid(&mut self, node: Option<String>) {
+    pub(crate) async fn avoid(&mut self, node: Option<String>) {
         if let Some(session) = self.session.take_if(|session| Some(session.node()) == node.as_deref()) {
             session.close().await;
         }
@@ -475,7 +475,7 @@ impl Journal {
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub async fn change_plan(
+    pub(crate) async fn change_plan(
         &mut self,
         token: u64,
         run: &str,
@@ -525,7 +525,7 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
+    pub(crate) async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
         let any =
             if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
         let runs = self.runs(1, &format!("AND state IN ({}) {any}", words(&RunState::OPEN)), kind).await?;
@@ -579,7 +579,7 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn last_entry(&mut self, run: &str) -> Result<Option<(u64, String, Value)>, ClusterError> {
+    pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<(u64, String, Value)>, ClusterError> {
         let sql = format!(
             "SELECT seq, step, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",
             self.database,
@@ -607,7 +607,7 @@ impl Journal {
 /// ER_LOCK_DEADLOCK: certification let another transaction win, or a statement in TOI ended it.
 const DEADLOCK: u16 = 1213;
 /// The table in which each transaction of a migration leaves a mark that it has run, and how far a divided statement is.
-pub fn marks_table(database: &str) -> String {
+pub(crate) fn marks_table(database: &str) -> String {
     format!(
         "CREATE TABLE IF NOT EXISTS {database}.change_mark (run varchar(40) NOT NULL, unit int unsigned NOT NULL, done tinyint NOT NULL, \
          upto text, last text, began decimal(20, 6) NOT NULL, changed bigint unsigned NOT NULL, PRIMARY KEY (run, unit)) \

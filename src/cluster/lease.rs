@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::{ClusterError, Rows};
 
 /// How often a holder moves its beat.
-pub const BEAT: Duration = Duration::from_secs(2);
+pub(crate) const BEAT: Duration = Duration::from_secs(2);
 /// A holder whose beat has not moved for this long, by the watch of whoever looks, is dead.
-pub const DEAD_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(10);
 
 /// The process that holds the lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ impl Holder {
     }
 
     /// Whether it is certain that the process is no more: it belongs to this boot and this name space, and is gone.
-    pub fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         let Some(here) = surroundings() else { return false };
         let Some(started) = self.place.strip_prefix(&here).and_then(|rest| rest.strip_prefix(' ')) else {
             return false;
@@ -124,7 +124,7 @@ impl LeaseRow {
     }
 
     /// Whether the process is known to be gone without waiting for its beat.
-    pub fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.holder.as_ref().is_some_and(Holder::is_gone)
     }
 

@@ -21,9 +21,10 @@ mod session;
 mod snapshot;
 mod track;
 
-pub use agreement::{Agreement, agreement, catch_up};
+pub(crate) use agreement::agreement;
+pub use agreement::{Agreement, catch_up};
 pub use connect::Connector;
-pub use discover::with_own_names;
+pub(crate) use discover::with_own_names;
 pub use error::{ClusterError, ConnectReason};
 pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};

@@ -40,7 +40,7 @@ impl Rows {
     }
 
     /// Whether the result has a column of this name.
-    pub fn has_column(&self, name: &str) -> bool {
+    pub(crate) fn has_column(&self, name: &str) -> bool {
         self.columns.iter().any(|column| column.eq_ignore_ascii_case(name))
     }
 

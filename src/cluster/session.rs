@@ -72,7 +72,7 @@ impl Session {
     }
 
     /// What `VERSION()` says.
-    pub fn version_text(&self) -> &str {
+    pub(crate) fn version_text(&self) -> &str {
         &self.version
     }
 
@@ -102,7 +102,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::query`]; what follows an error is not run.
-    pub async fn query_all(&mut self, sql: &str) -> Result<Vec<Rows>, ClusterError> {
+    pub(crate) async fn query_all(&mut self, sql: &str) -> Result<Vec<Rows>, ClusterError> {
         self.query_all_within(sql, self.login.timeouts.query).await
     }
 
@@ -110,7 +110,7 @@ impl Session {
     ///
     /// # Errors
     /// As there.
-    pub async fn query_all_within(&mut self, sql: &str, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
+    pub(crate) async fn query_all_within(&mut self, sql: &str, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
         let node = Arc::clone(&self.node);
         self.run(Some(limit), async |conn| {
             let mut result = conn.query_iter(sql).await?;
@@ -161,7 +161,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::query`].
-    pub async fn query_with(&mut self, sql: &str, values: impl Into<Params>) -> Result<Rows, ClusterError> {
+    pub(crate) async fn query_with(&mut self, sql: &str, values: impl Into<Params>) -> Result<Rows, ClusterError> {
         let (node, values) = (Arc::clone(&self.node), values.into());
         self.run(Some(self.login.timeouts.query), async |conn| {
             let mut result = conn.exec_iter(sql, values).await?;

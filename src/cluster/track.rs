@@ -12,7 +12,7 @@ impl Journal {
     ///
     /// # Errors
     /// When a privilege is missing or no node can be asked.
-    pub async fn create_track(&mut self) -> Result<(), ClusterError> {
+    pub(crate) async fn create_track(&mut self) -> Result<(), ClusterError> {
         let table = format!("{}.track", self.database());
         match self.read(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if is_missing(&error) => {}
@@ -29,7 +29,12 @@ impl Journal {
     ///
     /// # Errors
     /// When no node takes the write.
-    pub async fn write_track(&mut self, run: &str, now: &str, part: Option<(u64, &str)>) -> Result<(), ClusterError> {
+    pub(crate) async fn write_track(
+        &mut self,
+        run: &str,
+        now: &str,
+        part: Option<(u64, &str)>,
+    ) -> Result<(), ClusterError> {
         let row =
             |seq: u64, body: &str| format!("({}, {seq}, UTC_TIMESTAMP(6), {})", quote_text(run), quote_text(body));
         let mut rows = row(0, now);

@@ -20,12 +20,12 @@ impl std::error::Error for ConfigError {}
 
 impl ConfigError {
     /// A setting from the command line or the environment.
-    pub fn typed(message: impl Into<String>) -> Self {
+    pub(crate) fn typed(message: impl Into<String>) -> Self {
         Self { file: None, place: None, message: message.into() }
     }
 
     /// A setting in a file.
-    pub fn in_file(file: &Path, message: impl Into<String>) -> Self {
+    pub(crate) fn in_file(file: &Path, message: impl Into<String>) -> Self {
         Self { file: Some(file.to_owned()), place: None, message: message.into() }
     }
 

@@ -34,7 +34,7 @@ pub(super) struct ClientOptions {
 ///
 /// # Errors
 /// Names the file and the reason.
-pub fn login_in(path: &Path) -> Result<(Option<String>, Option<SecretString>), ConfigError> {
+pub(crate) fn login_in(path: &Path) -> Result<(Option<String>, Option<SecretString>), ConfigError> {
     let options = read(path, &Environment::default())?;
     Ok((options.user, options.password))
 }

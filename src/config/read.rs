@@ -11,7 +11,7 @@ const LARGEST: u64 = 256 << 20;
 ///
 /// # Errors
 /// When it cannot be read, or is larger than 256 MB.
-pub fn read_file(path: &Path) -> Result<Vec<u8>> {
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>> {
     read_all(File::open(path)?)
 }
 
@@ -19,7 +19,7 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>> {
 ///
 /// # Errors
 /// As [`read_file`].
-pub fn read_all(source: impl Read) -> Result<Vec<u8>> {
+pub(crate) fn read_all(source: impl Read) -> Result<Vec<u8>> {
     read_up_to(source, LARGEST)
 }
 

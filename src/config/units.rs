@@ -7,7 +7,7 @@ use std::time::Duration;
 ///
 /// # Errors
 /// In words, when it is none.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let bare = text.trim();
     if bare == "0" {
         return Ok(Duration::ZERO);

@@ -98,7 +98,7 @@ impl Draft {
 
     /// What an edited file lacks of this: the list of nodes, and balancers, as they are to stand there. Empty when nothing is missing,
     /// or when the file cannot be read.
-    pub fn missing_in(&self, text: &str) -> String {
+    pub(crate) fn missing_in(&self, text: &str) -> String {
         let Ok(file) = text.parse::<Table>() else { return String::new() };
         let nodes = file.get("cluster").and_then(|cluster| cluster.get("nodes")).and_then(Value::as_array);
         let parsed = |text: &str| text.parse::<Address>().ok();
@@ -174,7 +174,7 @@ impl DraftBalancer {
 }
 
 /// Whether a file is as `schema init` wrote it.
-pub fn is_untouched(text: &str) -> bool {
+pub(crate) fn is_untouched(text: &str) -> bool {
     text.strip_prefix(MARK).and_then(|rest| rest.split_once('\n')).is_some_and(|(sum, body)| sum == checksum(body))
 }
 

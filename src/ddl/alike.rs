@@ -36,7 +36,7 @@ const ROWS_DIFFER: &str = "rows-differ";
 
 /// What `statement` lets each node compute for itself in rows that are there. `text` is what it was parsed from; `before` and
 /// `after` are its table.
-pub fn own_values(
+pub(crate) fn own_values(
     statement: &Statement,
     text: &str,
     before: &Table,
@@ -49,7 +49,7 @@ pub fn own_values(
 }
 
 /// Whether an expression reads the clock with digits after the second, as `NOW(6)` does.
-pub fn reads_fraction(expression: &str, dialect: Dialect) -> bool {
+pub(crate) fn reads_fraction(expression: &str, dialect: Dialect) -> bool {
     let seen: Vec<&str> = tokens(expression, dialect)
         .into_iter()
         .filter(|token| token.kind.is_significant())

@@ -11,7 +11,7 @@ use crate::sql::Span;
 /// `statement` with the new members of every ENUM and SET after the old ones, and what the server will do with it;
 /// `None` when it brings no new members between old ones, or when that is no cheaper. `applied` and `judgement` are those
 /// of the statement, `text` what it was parsed from.
-pub fn append_members(
+pub(crate) fn append_members(
     statement: &Statement,
     text: &str,
     applied: &Applied,

@@ -153,7 +153,7 @@ impl Kept {
     }
 
     /// What a table keeps, itself or columns of it.
-    pub fn in_table(table: &Table) -> Vec<Self> {
+    pub(crate) fn in_table(table: &Table) -> Vec<Self> {
         let database = table.database.as_deref().unwrap_or_default();
         let columns = table.columns.iter();
         let columns = columns.filter_map(|column| Self::of(database, &table.name, Some(&column.name), &column.comment));
@@ -175,12 +175,12 @@ impl Kept {
     }
 
     /// Whether its time is over.
-    pub fn is_due(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
         self.label.term.until <= now
     }
 
     /// Whether a name means it: that before the drop, or that of today. `member` is a column's.
-    pub fn is_called(&self, database: &str, table: &str, member: Option<&str>) -> bool {
+    pub(crate) fn is_called(&self, database: &str, table: &str, member: Option<&str>) -> bool {
         database == self.database
             && match (&self.column, member) {
                 (Some(column), Some(member)) => {
@@ -200,7 +200,7 @@ impl Kept {
 }
 
 /// The name under which something is kept. `number` distinguishes the drops of one plan.
-pub fn kept_name(name: &str, term: Term, number: usize) -> String {
+pub(crate) fn kept_name(name: &str, term: Term, number: usize) -> String {
     let head = format!("{KEPT_PREFIX}{}_{number}_", term.dropped.strftime("%Y%m%d%H%M%S"));
     let room = LONGEST_NAME.saturating_sub(head.len());
     // The server takes no name that ends in a blank.
@@ -211,7 +211,7 @@ pub fn kept_name(name: &str, term: Term, number: usize) -> String {
 ///
 /// # Errors
 /// Why it cannot be kept, as the end of a sentence that begins with its name.
-pub fn keep_column(
+pub(crate) fn keep_column(
     table: &Table,
     column: &Column,
     term: Term,
@@ -301,7 +301,7 @@ fn under_name(table: &Table, column: &Column, name: &str, dialect: Dialect) -> S
 ///
 /// # Errors
 /// Why it cannot be kept, as the end of a sentence that begins with its name.
-pub fn keep_table(table: &Table, database: &str, term: Term, number: usize) -> Result<String, &'static str> {
+pub(crate) fn keep_table(table: &Table, database: &str, term: Term, number: usize) -> Result<String, &'static str> {
     let label = Label {
         name: table.name.clone(),
         term,
@@ -338,7 +338,7 @@ pub fn restored(kept: &Kept, table: &Table, name: Option<&str>, dialect: Dialect
 }
 
 /// The statement that gives a table the foreign keys back that it had; `None` where it had none.
-pub fn foreign_keys_again(kept: &Kept, name: Option<&str>) -> Option<String> {
+pub(crate) fn foreign_keys_again(kept: &Kept, name: Option<&str>) -> Option<String> {
     let Kept { database, label, .. } = kept;
     let keys: Vec<String> = label.foreign_keys.iter().map(|key| format!("ADD {key}")).collect();
     let table = format!("{}.{}", quote_name(database), quote_name(name.unwrap_or(&label.name)));

@@ -16,19 +16,24 @@ mod profile;
 mod refuse;
 mod split;
 
-pub use alike::{Alike, OwnValues, own_values, reads_fraction};
-pub use append::append_members;
-pub use classify::{FORMAT_AS_BEFORE, Judgement, Moves, in_this_way, judge, without_effect};
-pub use compat::{Guard, Preparation, Rolling, WayBack, Window, preparation, repair_table, rolling, way_back};
+pub use alike::{Alike, OwnValues};
+pub(crate) use alike::{own_values, reads_fraction};
+pub(crate) use append::append_members;
+pub(crate) use classify::{FORMAT_AS_BEFORE, in_this_way, without_effect};
+pub use classify::{Judgement, Moves, judge};
+pub(crate) use compat::preparation;
+pub use compat::{Guard, Preparation, Rolling, WayBack, Window, repair_table, rolling, way_back};
 pub use judgement::{Algorithm, Compatibility, Condition, Flow, Lock, Reason, Refusal, Verdict};
-pub use kept::{Kept, Label, Term, foreign_keys_again, keep_column, keep_table, kept_name, moment, purged, restored};
-pub use knowledge::gives_one_value;
+pub use kept::{Kept, Label, Term, moment, purged, restored};
+pub(crate) use kept::{foreign_keys_again, keep_column, keep_table};
+pub(crate) use knowledge::gives_one_value;
 pub use loss::{Fit, Instead, Loss, Lost, fit, losses};
-pub use new_columns::{NEW_COLUMN_PREFIX, NewColumns, new_columns};
+pub use new_columns::NewColumns;
+pub(crate) use new_columns::{NEW_COLUMN_PREFIX, new_columns};
 pub use parse::parse;
 pub use profile::{InstantColumns, ServerProfile};
-pub use refuse::{broken_keys, shared_cache};
+pub(crate) use refuse::{broken_keys, shared_cache};
 pub use split::{SplitPart, split};
 
 /// What the names of kept columns and tables begin with.
-pub const KEPT_PREFIX: &str = "galera_schema_kept_";
+pub(crate) const KEPT_PREFIX: &str = "galera_schema_kept_";

@@ -11,7 +11,7 @@ use super::{Moves, ServerProfile, SplitPart};
 use crate::sql::{quote_name as quote, quote_text};
 
 /// What the names of the hidden columns begin with.
-pub const NEW_COLUMN_PREFIX: &str = "galera_schema_new_";
+pub(crate) const NEW_COLUMN_PREFIX: &str = "galera_schema_new_";
 
 /// What makes columns of another type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct NewColumns {
 
 /// What does the same as `statement` by new columns. `None` where it does more than give columns another type, where keys or anything
 /// else of the table rests on them, or where one of the three statements would work on rows.
-pub fn new_columns(statement: &Statement, applied: &Applied, profile: &ServerProfile) -> Option<NewColumns> {
+pub(crate) fn new_columns(statement: &Statement, applied: &Applied, profile: &ServerProfile) -> Option<NewColumns> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
     if alter.ignore

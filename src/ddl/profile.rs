@@ -133,7 +133,7 @@ impl ServerProfile {
     }
 
     /// What stands for an ALGORITHM that is not written: `alter_algorithm`, which counts before 11.5 (MDEV-33655).
-    pub fn default_algorithm(&self) -> Option<&str> {
+    pub(crate) fn default_algorithm(&self) -> Option<&str> {
         self.alter_algorithm.as_deref().filter(|_| self.version < ServerVersion::new(11, 5, 0))
     }
 
@@ -143,12 +143,12 @@ impl ServerProfile {
     }
 
     /// Whether `sql_mode` holds a word.
-    pub fn has_mode(&self, word: &str) -> bool {
+    pub(crate) fn has_mode(&self, word: &str) -> bool {
         self.sql_mode.split(',').any(|one| one.trim() == word)
     }
 
     /// The same; `None` when the server's `sql_mode` is not known.
-    pub fn known_strict(&self) -> Option<bool> {
+    pub(crate) fn known_strict(&self) -> Option<bool> {
         self.sql_mode_known.then(|| self.is_strict())
     }
 }

@@ -74,7 +74,7 @@ impl Lane {
     }
 
     /// Whether a transaction is open, as far as the server has said.
-    pub fn is_in_transaction(&self) -> bool {
+    pub(crate) fn is_in_transaction(&self) -> bool {
         self.status & IN_TRANSACTION != 0
     }
 

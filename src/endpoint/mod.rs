@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-pub use lane::{Lane, Reply, ServerError};
+pub(crate) use lane::{Lane, Reply};
 
 use crate::config::{Node, Tls};
 use crate::sql::Dialect;
@@ -174,7 +174,7 @@ impl Endpoint {
 
     /// From now on no session begins anything new. Transactions of others than `asker` have a moment to end first: the change would
     /// wait for the tables that they use, and they for the change.
-    pub async fn close_doors(&self, asker: u32) {
+    pub(crate) async fn close_doors(&self, asker: u32) {
         self.doors.send_replace(Doors::Closing);
         let busy = || {
             let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
@@ -188,7 +188,7 @@ impl Endpoint {
     }
 
     /// Sessions may begin something new again.
-    pub fn open_doors(&self) {
+    pub(crate) fn open_doors(&self) {
         self.doors.send_replace(Doors::Open);
     }
 }

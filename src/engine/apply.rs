@@ -52,7 +52,7 @@ const NO_BALANCER: &str = "no-balancer";
 ///
 /// # Errors
 /// The run that is open, what became of it, and the command that ends it (exit 3).
-pub async fn may_begin(connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+pub(crate) async fn may_begin(connector: &Connector, settings: &Settings) -> Result<(), Failure> {
     refuse_open(connector, settings, |_| false).await
 }
 

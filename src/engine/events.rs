@@ -74,7 +74,7 @@ impl<'a> Reporter<'a> {
 }
 
 /// Reports what the checks before a run have found, as `check` events.
-pub fn tell_checks(findings: &[Finding], sink: &mut dyn EventSink) {
+pub(crate) fn tell_checks(findings: &[Finding], sink: &mut dyn EventSink) {
     for finding in findings {
         let ok = finding.verdict <= Verdict::Warned;
         let event =
@@ -84,12 +84,12 @@ pub fn tell_checks(findings: &[Finding], sink: &mut dyn EventSink) {
 }
 
 /// Reports that a run has ended before it began, for those who read events only.
-pub fn tell_refusal(failure: &Failure, sink: &mut dyn EventSink) {
+pub(crate) fn tell_refusal(failure: &Failure, sink: &mut dyn EventSink) {
     ended(Outcome::of_failure(failure.code), failure.code, &failure.message, sink);
 }
 
 /// Reports that there was nothing to run, for those who read events only.
-pub fn tell_end(outcome: Outcome, text: &str, sink: &mut dyn EventSink) {
+pub(crate) fn tell_end(outcome: Outcome, text: &str, sink: &mut dyn EventSink) {
     ended(outcome, outcome.code(), text, sink);
 }
 

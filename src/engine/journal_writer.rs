@@ -115,7 +115,7 @@ pub struct FoundRun {
 
 impl FoundRun {
     /// A run that has ended half-way has recorded where. When that is gone, its effects are unknown (exit 7).
-    pub fn has_lost_its_steps(&self) -> Option<Failure> {
+    pub(crate) fn has_lost_its_steps(&self) -> Option<Failure> {
         (self.last.is_none() && !self.run.summary.is_null()).then(|| {
             let text = format!("The journal has lost the steps of run {}: what it has done is not known.", self.run.id);
             Failure::new(ExitCode::Unknown, text)
@@ -215,7 +215,7 @@ impl JournalWriter {
     ///
     /// # Errors
     /// See [`JournalError`].
-    pub async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
+    pub(crate) async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
         let run = new_id();
         let begun = run.clone();
         self.ask(|done| Order::Begin { run: begun, new, done }).await?;
@@ -259,7 +259,7 @@ impl JournalWriter {
     ///
     /// # Errors
     /// See [`JournalError`].
-    pub async fn change_plan(&mut self, plan: Value, body: Option<Value>) -> Result<(), JournalError> {
+    pub(crate) async fn change_plan(&mut self, plan: Value, body: Option<Value>) -> Result<(), JournalError> {
         self.seq += 1;
         let (run, entry) = (self.run.clone(), body.map(|body| (self.seq, body)));
         self.ask(|done| Order::ChangePlan { run, plan, entry, done }).await
@@ -275,7 +275,7 @@ impl JournalWriter {
     }
 
     /// Writes go through any node but this one from now on.
-    pub async fn avoid(&mut self, node: Option<&str>) {
+    pub(crate) async fn avoid(&mut self, node: Option<&str>) {
         let (done, answer) = oneshot::channel();
         if self.orders.send(Order::Avoid { node: node.map(str::to_owned), done }).await.is_ok() {
             let _ = answer.await;
@@ -309,7 +309,7 @@ impl JournalWriter {
     }
 
     /// Releases the lease of a run that does not go on because of this failure; the run stays open.
-    pub async fn leave_open(mut self, run: &RunRow, why: impl Into<Failure>) -> Failure {
+    pub(crate) async fn leave_open(mut self, run: &RunRow, why: impl Into<Failure>) -> Failure {
         let state = if run.state == RunState::Unknown { run.state } else { RunState::Stopped };
         // If that fails the lease times out by itself, and the run is open as well.
         let _ = self.finish(state, &run.summary).await;
@@ -331,7 +331,7 @@ impl JournalWriter {
 
     /// For the balancers: whether the lease is still held, as the journal has it at that moment. Where no node can be asked, nobody
     /// has taken it.
-    pub fn permit(&self) -> Permit {
+    pub(crate) fn permit(&self) -> Permit {
         // The keeper ends with the writer.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
         Arc::new(move || {

@@ -55,7 +55,7 @@ pub struct Restoring {
 ///
 /// # Errors
 /// The name is taken (exit 3), or the cluster cannot be asked (exit 4).
-pub async fn restoring(connector: &Connector, kept: &Kept, name: Option<&str>) -> Result<Restoring, Failure> {
+pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&str>) -> Result<Restoring, Failure> {
     let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
     let mut session = first(connector).await.map_err(unseen)?;
     let profile = ServerProfile::of(session.version().map_err(unseen)?);

@@ -27,7 +27,7 @@ fn announced() -> MutexGuard<'static, Option<(&'static str, String)>> {
 }
 
 /// `command` is about to begin a run. Should it end before, [`not_begun`] says so.
-pub fn announce(command: &'static str, settings: &Settings) {
+pub(crate) fn announce(command: &'static str, settings: &Settings) {
     *announced() = Some((command, settings.notify.clone()));
 }
 

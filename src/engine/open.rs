@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// When the journal cannot be read.
-pub async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
+pub(crate) async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
     look(connector, settings, false).await
 }
 
@@ -215,7 +215,7 @@ fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
 }
 
 /// What a run is called: by its statements, where it has a plan with some. Anyone who can write to the journal could call it anything.
-pub fn title_of(run: &RunRow) -> String {
+pub(crate) fn title_of(run: &RunRow) -> String {
     let plan = Some(&run.plan).filter(|_| run.kind == RunKind::Apply);
     plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())
         .map_or_else(|| run.title.clone(), |plan: Plan| plan.title())

@@ -37,7 +37,7 @@ pub struct Remaining {
 ///
 /// # Errors
 /// When the run's process lives (exit 3), or the journal cannot be read (exit 4, 7).
-pub async fn remaining(
+pub(crate) async fn remaining(
     way: Way,
     gone: &Gone,
     connector: &Connector,

@@ -109,7 +109,7 @@ impl Tape {
     }
 
     /// How the run stands.
-    pub fn board(&self) -> Board {
+    pub(crate) fn board(&self) -> Board {
         self.inner().board.clone()
     }
 

@@ -319,7 +319,7 @@ fn from_file(file: &Path, finder: &mut Finder<'_>, read: &mut dyn FnMut(&str, u6
 ///
 /// # Errors
 /// The file cannot be read (exit 2).
-pub fn read_queries(
+pub(crate) fn read_queries(
     file: &Path,
     read: &mut dyn FnMut(&str, u64),
     take: &mut dyn FnMut(&Seen, &str),

@@ -21,7 +21,7 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// A line that a command printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Output {
+pub(crate) struct Output {
     /// Whether it came on standard error.
     pub error: bool,
     /// The line, without its end.
@@ -30,7 +30,7 @@ pub struct Output {
 
 /// How a command ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// With status 0.
     Succeeded,
     /// With another status.
@@ -43,7 +43,7 @@ pub enum Outcome {
 
 /// A command that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finished {
+pub(crate) struct Finished {
     /// How.
     pub outcome: Outcome,
     /// The last lines that it printed.
@@ -54,18 +54,18 @@ pub struct Finished {
 
 impl Finished {
     /// Whether it ended with status 0.
-    pub fn succeeded(&self) -> bool {
+    pub(crate) fn succeeded(&self) -> bool {
         self.outcome == Outcome::Succeeded
     }
 
     /// What it printed on standard output.
-    pub fn stdout(&self) -> String {
+    pub(crate) fn stdout(&self) -> String {
         let lines: Vec<&str> = self.output.iter().filter(|line| !line.error).map(|line| line.line.as_str()).collect();
         lines.join("\n")
     }
 
     /// Why it did not succeed, with the last thing that it said.
-    pub fn why(&self) -> String {
+    pub(crate) fn why(&self) -> String {
         let how = match &self.outcome {
             Outcome::Succeeded => "it succeeded".to_owned(),
             Outcome::Failed(status) => format!("it ended with status {status}"),
@@ -87,7 +87,7 @@ impl Shell {
     ///
     /// The command is a process group of its own, so that Ctrl-C at the terminal does not reach it: a package
     /// manager that is interrupted half-way is worse than one that is waited for.
-    pub async fn run(
+    pub(crate) async fn run(
         &self,
         command: &Template,
         values: Values<'_>,

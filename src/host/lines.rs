@@ -4,7 +4,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::sync::mpsc;
 
 /// Passes on every line of a stream, whatever bytes it holds, until the stream ends or nobody listens.
-pub async fn each_line<T>(stream: impl AsyncRead + Unpin, to: mpsc::Sender<T>, wrap: impl Fn(String) -> T) {
+pub(crate) async fn each_line<T>(stream: impl AsyncRead + Unpin, to: mpsc::Sender<T>, wrap: impl Fn(String) -> T) {
     let mut reader = BufReader::new(stream);
     let mut bytes = Vec::new();
     loop {

@@ -9,7 +9,7 @@ mod lines;
 mod shell;
 mod template;
 
-pub use command::{Finished, Outcome, Output};
-pub use lines::each_line;
-pub use shell::Shell;
-pub use template::{Template, TemplateError, Values, quote};
+pub(crate) use command::{Finished, Outcome, Output};
+pub(crate) use lines::each_line;
+pub(crate) use shell::Shell;
+pub(crate) use template::{Template, Values, quote};

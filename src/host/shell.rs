@@ -4,14 +4,14 @@ use super::template::{Template, TemplateError, Values};
 
 /// A site's way to run a command on a host. The command itself becomes one more argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shell(Vec<Template>);
+pub(crate) struct Shell(Vec<Template>);
 
 impl Shell {
     /// Reads the words of the command line; quotes hold words together.
     ///
     /// # Errors
     /// When there is no command in it, when a quote does not end, or when a placeholder is unknown.
-    pub fn parse(text: &str) -> Result<Self, TemplateError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, TemplateError> {
         let words = words(text).filter(|words| !words.is_empty());
         let words = words.ok_or_else(|| TemplateError::NoCommand(text.to_owned()))?;
         Ok(Self(words.iter().map(|word| Template::parse(word)).collect::<Result<_, _>>()?))

@@ -2,7 +2,7 @@
 
 /// What the placeholders stand for.
 #[derive(Clone, Copy, Debug)]
-pub struct Values<'a> {
+pub(crate) struct Values<'a> {
     /// The node's name in the configuration.
     pub node: &'a str,
     /// The host that the commands run on.
@@ -15,7 +15,7 @@ pub struct Values<'a> {
 
 /// A template cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TemplateError {
+pub(crate) enum TemplateError {
     /// `{word}` is no placeholder.
     #[error("`{{{0}}}` is not a placeholder; there are {{node}}, {{host}}, {{version}} and {{join_options}}")]
     Unknown(String),
@@ -29,7 +29,7 @@ pub enum TemplateError {
 /// A placeholder is a single lower-case word in braces. `${HOME}`, `awk '{print $1}'` and the `%{version}` of rpm's and
 /// dnf's formats are none and stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Vec<Part>);
+pub(crate) struct Template(Vec<Part>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -45,7 +45,7 @@ impl Template {
     ///
     /// # Errors
     /// When a word in braces is no placeholder.
-    pub fn parse(text: &str) -> Result<Self, TemplateError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, TemplateError> {
         let mut parts = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
@@ -81,12 +81,12 @@ impl Template {
     }
 
     /// A command without placeholders, whatever braces are in it.
-    pub fn literal(text: impl Into<String>) -> Self {
+    pub(crate) fn literal(text: impl Into<String>) -> Self {
         Self(vec![Part::Text(text.into())])
     }
 
     /// Whether there is no command in it.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         match &self.0[..] {
             [] => true,
             [Part::Text(text)] => text.trim().is_empty(),
@@ -95,12 +95,12 @@ impl Template {
     }
 
     /// Whether `{join_options}` is in it.
-    pub fn takes_join_options(&self) -> bool {
+    pub(crate) fn takes_join_options(&self) -> bool {
         self.0.contains(&Part::JoinOptions)
     }
 
     /// The command for a shell: each value quoted where it must be, so that it stays one word.
-    pub fn for_shell(&self, values: Values) -> String {
+    pub(crate) fn for_shell(&self, values: Values) -> String {
         self.render(values, quote)
     }
 
@@ -122,7 +122,7 @@ impl Template {
 }
 
 /// One word for a POSIX shell.
-pub fn quote(value: &str) -> String {
+pub(crate) fn quote(value: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/+@%,=".contains(c);
     if !value.is_empty() && value.chars().all(plain) {
         return value.to_owned();

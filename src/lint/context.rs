@@ -29,7 +29,7 @@ pub struct Context {
 
 impl Context {
     /// The version that statements are read and judged for.
-    pub fn version_or_usual(&self) -> ServerVersion {
+    pub(crate) fn version_or_usual(&self) -> ServerVersion {
         self.version.unwrap_or(USUAL)
     }
 

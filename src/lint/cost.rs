@@ -36,7 +36,7 @@ pub struct Cost {
 
 impl Cost {
     /// Whether every row is rewritten.
-    pub fn is_rebuild(&self) -> bool {
+    pub(crate) fn is_rebuild(&self) -> bool {
         self.moves == Moves::Rows
     }
 

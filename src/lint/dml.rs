@@ -27,7 +27,7 @@ const ENDS_CONDITIONS: &[&str] = &["GROUP", "ORDER", "HAVING", "LIMIT", "UNION",
 
 impl Unit<'_> {
     /// The head of INSERT, REPLACE, UPDATE or DELETE. Reads no further, because a dump inserts a megabyte at a time.
-    pub fn dml(&self) -> Option<&Dml> {
+    pub(crate) fn dml(&self) -> Option<&Dml> {
         self.dml.get_or_init(|| self.read_dml()).as_ref()
     }
 
@@ -171,7 +171,7 @@ impl Unit<'_> {
     }
 
     /// The columns, in lower case, to which an UPDATE gives values. `None` for other statements, which may change any.
-    pub fn assigned(&self) -> Option<Vec<String>> {
+    pub(crate) fn assigned(&self) -> Option<Vec<String>> {
         let set = self.assignments()?;
         let name = |part: &[Token]| {
             let equal = part.iter().position(|token| token.kind == TokenKind::Punct(b'='))?;
@@ -204,7 +204,7 @@ impl Unit<'_> {
     }
 
     /// Whether it deletes every row of a table.
-    pub fn deletes_all(&self) -> bool {
+    pub(crate) fn deletes_all(&self) -> bool {
         let delete = self.dml().filter(|dml| dml.verb == Verb::Delete);
         let reach = delete.and_then(|delete| self.reach(delete, &|_, _, _| false));
         reach.is_some_and(|(reach, tables)| reach == Reach::All && tables.len() == 1)
@@ -325,7 +325,7 @@ fn is_value_or_equal(token: &Token) -> bool {
 impl Dml {
     /// Whether the row says how far the schema has come. Migration tools write one beside every change, and nothing is half
     /// done when it is missing.
-    pub fn keeps_version(&self, unit: &Unit<'_>) -> bool {
+    pub(crate) fn keeps_version(&self, unit: &Unit<'_>) -> bool {
         let table = &self.table.name.value;
         let lower = table.to_lowercase();
         let short = || unit.sql.len() < 200 && !unit.sql.to_ascii_lowercase().contains("select");

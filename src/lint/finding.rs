@@ -175,7 +175,7 @@ impl Finding {
 
     /// Whether it matters still when other migrations have come after its own: notes are for whoever writes the file, and no migration is
     /// undone before those that came after it.
-    pub fn outlasts_its_file(&self) -> bool {
+    pub(crate) fn outlasts_its_file(&self) -> bool {
         !self.back && (!self.note || self.severity > Severity::Info)
     }
 

@@ -8,7 +8,7 @@ use super::finding::LintedFile;
 
 /// One fingerprint for each finding of a file: made of the path, the rule and the text that it stands on, not of
 /// line numbers, so that it survives edits elsewhere in the file. Equal ones are numbered.
-pub fn fingerprints(file: &LintedFile) -> Vec<String> {
+pub(crate) fn fingerprints(file: &LintedFile) -> Vec<String> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     file.findings
         .iter()

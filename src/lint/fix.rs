@@ -22,7 +22,13 @@ pub fn fix(path: &str, text: &str, context: &Context, settings: &Settings) -> Op
 }
 
 /// The same for a file that others run before: `history` has the tables that they leave.
-pub fn fix_in(path: &str, text: &str, context: &Context, settings: &Settings, history: &History) -> Option<Fixed> {
+pub(crate) fn fix_in(
+    path: &str,
+    text: &str,
+    context: &Context,
+    settings: &Settings,
+    history: &History,
+) -> Option<Fixed> {
     let mut fixed = Fixed { text: text.to_owned(), edits: 0 };
     for _ in 0..ROUNDS {
         let mut now = history.clone();

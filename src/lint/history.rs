@@ -97,12 +97,12 @@ impl History {
     }
 
     /// Something that is no SQL changes the tables, too.
-    pub fn doubt_all(&mut self) {
+    pub(crate) fn doubt_all(&mut self) {
         self.any_doubted = true;
     }
 
     /// Whether a later file has fixed what was found in an earlier one.
-    pub fn has_fixed(&self, finding: &Finding) -> bool {
+    pub(crate) fn has_fixed(&self, finding: &Finding) -> bool {
         self.keyless.has_fixed(finding)
     }
 

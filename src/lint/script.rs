@@ -148,7 +148,7 @@ impl<'a> Script<'a> {
 
     /// Whether the file created the table itself before this statement, so that it holds no rows but the file's own and
     /// no application knows it.
-    pub fn is_new(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
+    pub(crate) fn is_new(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
         self.tables.is_new(table, unit.database.as_deref(), unit.moment)
     }
 
@@ -158,12 +158,12 @@ impl<'a> Script<'a> {
     }
 
     /// Whether all rows that the files put into the table are written out in them. A program may add others.
-    pub fn is_listed(&self, table: &ObjectName) -> bool {
+    pub(crate) fn is_listed(&self, table: &ObjectName) -> bool {
         self.listed.contains(&table.name.value.to_lowercase())
     }
 
     /// Whether the table holds no more rows than the file writes out: it was empty, and got no others since.
-    pub fn has_few_rows(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
+    pub(crate) fn has_few_rows(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
         self.row_changes(unit, table).fold(false, |few, change| change.empties || few && !change.copies)
             && !self.units_before(unit).any(Unit::writes_unseen)
     }
@@ -198,17 +198,17 @@ impl<'a> Script<'a> {
     }
 
     /// Whether a statement before this one does that to the name.
-    pub fn done_before(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
+    pub(crate) fn done_before(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
         self.deeds.before(deed, &name.value, unit.moment)
     }
 
     /// Whether a statement after this one does that to the name.
-    pub fn done_after(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
+    pub(crate) fn done_after(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
         self.deeds.after(deed, &name.value, unit.moment)
     }
 
     /// Whether a statement before this one does that to the column.
-    pub fn column_before(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
+    pub(crate) fn column_before(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
         self.deeds.before(deed, &column(table, name), unit.moment)
     }
 
@@ -228,7 +228,7 @@ impl<'a> Script<'a> {
     }
 
     /// Whether a statement after this one does that to the column.
-    pub fn column_after(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
+    pub(crate) fn column_after(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
         self.deeds.after(deed, &column(table, name), unit.moment)
     }
 
@@ -278,13 +278,13 @@ impl<'a> Script<'a> {
     }
 
     /// The same for one clause, as if it stood alone.
-    pub fn clause_cost(&self, unit: &Unit<'_>, clause: &Clause) -> Option<Cost> {
+    pub(crate) fn clause_cost(&self, unit: &Unit<'_>, clause: &Clause) -> Option<Cost> {
         clause_cost(&unit.ast, clause, unit.sql, unit.known(), &unit.profile)
     }
 
     /// Whether the statement's table is known to be so small that even rewriting all of it is no stall. One that says what has
     /// run has a row or a few.
-    pub fn is_small(&self, unit: &Unit<'_>) -> bool {
+    pub(crate) fn is_small(&self, unit: &Unit<'_>) -> bool {
         if unit.ast.objects.first().is_some_and(|table| names_a_version(&table.name.value)) {
             return true;
         }
@@ -297,7 +297,7 @@ impl<'a> Script<'a> {
     }
 
     /// Whether the statement only drops a primary key, and a later one of the file makes another: that one says what both cost.
-    pub fn makes_way_for_a_key(&self, unit: &Unit<'_>) -> bool {
+    pub(crate) fn makes_way_for_a_key(&self, unit: &Unit<'_>) -> bool {
         let Body::AlterTable(alter) = &unit.ast.body else { return false };
         alter.operations().all(|operation| matches!(operation, Operation::DropPrimaryKey { .. }))
             // Where a unique key takes its place, this statement is the expensive one.
@@ -421,14 +421,14 @@ impl<'a> Script<'a> {
     }
 
     /// Whether the file changes rows of the table.
-    pub fn writes_rows(&self, table: &ObjectName) -> bool {
+    pub(crate) fn writes_rows(&self, table: &ObjectName) -> bool {
         self.rows()
             .get(&table.name.value.to_lowercase())
             .is_some_and(|changes| changes.iter().any(|change| !change.empties))
     }
 
     /// Whether the file itself added the column before this statement, and it holds nothing but NULL.
-    pub fn holds_nulls(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
+    pub(crate) fn holds_nulls(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
         self.column_before(unit, Deed::MakesNulls, table, &name.value)
             && !self.column_before(unit, Deed::FillsNulls, table, &name.value)
             && !(self.writes_rows(table) && self.written_since(unit, table, name))

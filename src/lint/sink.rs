@@ -87,7 +87,7 @@ impl Draft<'_> {
     }
 
     /// A problem that the message mentions along with the rule's own: then no other rule has to.
-    pub fn tells(self, problem: Problem) -> Self {
+    pub(crate) fn tells(self, problem: Problem) -> Self {
         self.0.tells = Some(problem);
         self
     }

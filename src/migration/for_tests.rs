@@ -24,7 +24,7 @@ const NAMES: &[&str] = &[
 
 /// Whether a file is for tests, by the folders between `above`, which somebody named, and its own name. `below` leads from there to
 /// the file; both have `/` between their parts.
-pub fn for_tests(above: &str, below: &str) -> bool {
+pub(crate) fn for_tests(above: &str, below: &str) -> bool {
     let folders = below.rsplit_once('/').map_or("", |(folders, _)| folders);
     let mut parent = above.rsplit('/').next().unwrap_or_default();
     folders.split('/').any(|folder| {

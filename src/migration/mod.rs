@@ -18,15 +18,19 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-pub use self::for_tests::for_tests;
+pub(crate) use self::for_tests::for_tests;
 use self::marks::Mark;
 use self::names::Named;
-pub use self::order::{Step, depth, histories, in_order, is_versioned, names_its_version, stands_alone, version_of};
+pub use self::order::{Step, depth, histories};
+pub(crate) use self::order::{in_order, is_versioned, names_its_version, stands_alone, version_of};
 pub use self::placeholder::fill;
-pub use self::program::{Program, is_migration, program};
-pub use self::system::{Signs, named_for};
+pub(crate) use self::program::is_migration;
+pub use self::program::{Program, program};
+pub use self::system::Signs;
+pub(crate) use self::system::named_for;
 use self::template::Template;
-pub use self::together::{Shown, systems};
+pub use self::together::Shown;
+pub(crate) use self::together::systems;
 pub use self::variants::replaced;
 use crate::sql::{self, Content, Dialect, Lexer, Source, TokenKind};
 
@@ -152,13 +156,13 @@ impl<'a> Migration<'a> {
     }
 
     /// Whether the framework sends the file as one text, which a server takes for one statement unless it was asked not to.
-    pub fn is_sent_whole(&self) -> bool {
+    pub(crate) fn is_sent_whole(&self) -> bool {
         self.named.is_sent_whole
     }
 
     /// The names that stand in [`Self::code`] in the places of placeholders, each with the placeholder as it is written. A
     /// name that is a part of another one comes after it.
-    pub fn placeholders(&self) -> Vec<(&str, &str)> {
+    pub(crate) fn placeholders(&self) -> Vec<(&str, &str)> {
         let pair = |place: &Range<usize>| Some((self.code.get(place.clone())?, self.text.get(place.clone())?));
         let mut names: Vec<(&str, &str)> = self.placeholders.iter().filter_map(pair).collect();
         names.sort_by_key(|(name, _)| (std::cmp::Reverse(name.len()), *name));

@@ -81,23 +81,23 @@ fn steps(places: &[Place], paths: &[&str], mut files: Vec<usize>) -> Vec<Step> {
 }
 
 /// The numbers of all paths in the order in which the files run.
-pub fn in_order(paths: &[&str]) -> Vec<usize> {
+pub(crate) fn in_order(paths: &[&str]) -> Vec<usize> {
     histories(paths).into_iter().flatten().map(|step| step.file).collect()
 }
 
 /// Paths whose names begin with a version, as migration frameworks write them: what stands beside such a file belongs to it.
-pub fn is_versioned(path: &str) -> bool {
+pub(crate) fn is_versioned(path: &str) -> bool {
     let place = Place::of(path);
     place.history.is_some() && place.leads
 }
 
 /// Whether a file's name says nothing of an order: no framework runs it after others.
-pub fn stands_alone(path: &str) -> bool {
+pub(crate) fn stands_alone(path: &str) -> bool {
     Place::of(path).history.is_none()
 }
 
 /// Whether a file's name has a version, wherever it stands in it: `upgrade-1.0-1.1.sql`. `t1.sql` has none.
-pub fn names_its_version(path: &str) -> bool {
+pub(crate) fn names_its_version(path: &str) -> bool {
     let place = Place::of(path);
     let series = place.history.as_deref().and_then(|history| history.rsplit('\0').next());
     let apart = |series: &str| series.is_empty() || series.ends_with(['-', '_', '.']);
@@ -105,7 +105,7 @@ pub fn names_its_version(path: &str) -> bool {
 }
 
 /// What both ways of one version share, and no other file; `None` for a file whose name says nothing of an order.
-pub fn version_of(path: &str) -> Option<String> {
+pub(crate) fn version_of(path: &str) -> Option<String> {
     let place = Place::of(path);
     let history = place.history.filter(|_| !place.again)?;
     Some(format!("{history}\0{}\0{:?}", if place.below { &place.folder } else { "" }, place.versions))

@@ -37,7 +37,7 @@ pub fn program(path: &str) -> Option<Program> {
 
 /// Whether the file is a migration, as far as its path shows. In a folder that is searched, other programs are none of the linter's
 /// business.
-pub fn is_migration(path: &str) -> bool {
+pub(crate) fn is_migration(path: &str) -> bool {
     let Some(Program { language, .. }) = program(path) else { return false };
     let lower = path.to_ascii_lowercase();
     let (folder, name) = lower.rsplit_once('/').unwrap_or(("", &lower));

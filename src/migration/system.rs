@@ -161,7 +161,7 @@ const OUR_SIGNS: &[&str] = &[
 const ENOUGH: usize = 64 * 1024;
 
 /// The system that a path names, where it is neither MariaDB nor MySQL. `path` has `/` between its parts.
-pub fn named_for(path: &str) -> Option<&'static str> {
+pub(crate) fn named_for(path: &str) -> Option<&'static str> {
     let path = in_one_word(path.to_ascii_lowercase());
     let mut parts = path.rsplit('/');
     let name = parts.next().unwrap_or_default();

@@ -79,7 +79,7 @@ impl Duty {
 }
 
 /// Whether an account is read-only, like the one of [`Duty::Look`].
-pub fn is_read_only(facts: &NodeFacts) -> bool {
+pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
     let looks =
         |privilege: &String| [LOOK, &["TRIGGER", "USAGE", "SHOW DATABASES"]].concat().contains(&privilege.as_str());
     facts.privileges.as_ref().is_ok_and(|all| all.iter().all(looks))
@@ -88,7 +88,7 @@ pub fn is_read_only(facts: &NodeFacts) -> bool {
 
 /// Gives what is known of the nodes the privileges of the account that makes the changes, as `docs/privileges.md` has them: a plan is
 /// made for that one.
-pub fn as_changer(nodes: &mut [NodeObservation]) {
+pub(crate) fn as_changer(nodes: &mut [NodeObservation]) {
     for facts in nodes.iter_mut().filter_map(|node| node.facts.as_mut().ok()) {
         let servers = Servers { oldest: facts.version, trusts_creators: false };
         facts.privileges = Ok(Duty::Change.privileges(servers).into_iter().map(str::to_owned).collect());
@@ -101,7 +101,7 @@ pub fn account(user: &str, host: &str) -> String {
 }
 
 /// The statement that makes an account.
-pub fn create_user(account: &str, password: &str) -> String {
+pub(crate) fn create_user(account: &str, password: &str) -> String {
     format!("CREATE USER {account} IDENTIFIED BY {}", quote_text(password))
 }
 

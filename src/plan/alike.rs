@@ -14,7 +14,7 @@ impl Drafter<'_> {
     ///
     /// # Errors
     /// As [`Drafter::draft`].
-    pub fn draft_alike(
+    pub(crate) fn draft_alike(
         &self,
         catalog: &mut Catalog,
         sizes: &BTreeMap<TableName, TableFacts>,

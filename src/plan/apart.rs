@@ -15,7 +15,7 @@ impl Drafter<'_> {
     ///
     /// # Errors
     /// As [`Drafter::draft`].
-    pub fn draft_in_parts(
+    pub(crate) fn draft_in_parts(
         &self,
         catalog: &mut Catalog,
         situation: &Situation<'_>,

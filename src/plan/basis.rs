@@ -58,7 +58,7 @@ fn other_lines(then: &str, now: &str) -> String {
 
 impl Plan {
     /// Says what the plan rests on, and seals it. Nothing of it may change afterwards.
-    pub fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
+    pub(crate) fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
         self.basis = Some(Basis::of(parts));
         let hash = self.fingerprint();
         if let (Some(basis), Some(hash)) = (&mut self.basis, hash) {
@@ -67,7 +67,7 @@ impl Plan {
     }
 
     /// What the plan rests on, unless it does not say so or was edited since it was sealed.
-    pub fn sealed(&self) -> Option<&Basis> {
+    pub(crate) fn sealed(&self) -> Option<&Basis> {
         let basis = self.basis.as_ref()?;
         (self.fingerprint()? == basis.hash).then_some(basis)
     }

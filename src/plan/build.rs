@@ -150,7 +150,7 @@ fn taken_apart(part: PartOf) -> Reason {
 }
 
 /// Accepting this code lets a statement pass whose questions to the rows did not end in time.
-pub const ROWS_UNCHECKED: &str = "rows-unchecked";
+pub(crate) const ROWS_UNCHECKED: &str = "rows-unchecked";
 
 /// Accepting this code lets one transaction change any number of rows.
 const LARGE_WRITE_SET: &str = "large-write-set";

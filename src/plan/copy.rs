@@ -13,12 +13,12 @@ use crate::ddl::{Condition, Reason};
 use crate::sql::quote_name as quote;
 
 /// The tool's name, as it is looked for in PATH.
-pub const COPY_TOOL: &str = "pt-online-schema-change";
+pub(crate) const COPY_TOOL: &str = "pt-online-schema-change";
 
 /// Accepting this code allows a copy on which a key is unique that was not so before.
-pub const COPY_MAY_DROP_ROWS: &str = "copy-may-drop-rows";
+pub(crate) const COPY_MAY_DROP_ROWS: &str = "copy-may-drop-rows";
 /// Accepting this code allows a copy of a table whose constraints get other names by it.
-pub const CONSTRAINTS_RENAMED: &str = "constraints-renamed";
+pub(crate) const CONSTRAINTS_RENAMED: &str = "constraints-renamed";
 
 /// A change that the tool can make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ type Objection = &'static str;
 
 /// What the tool would be asked for, or why it is no tool for this statement; `None` when it is no ALTER TABLE.
 /// `text` is the statement's own, `session` the SET statements in force.
-pub fn table_copy(
+pub(crate) fn table_copy(
     statement: &Statement,
     text: &str,
     database: Option<&str>,

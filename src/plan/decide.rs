@@ -73,12 +73,12 @@ impl Decision {
 }
 
 /// Accepting this code allows a TOI statement that stalls writes for longer than the policy says.
-pub const WRITE_STALL: &str = "write-stall";
+pub(crate) const WRITE_STALL: &str = "write-stall";
 /// Accepting this code allows a roll of a statement whose old and new schema cannot live side by side.
-pub const ROLL_UNSAFE: &str = "roll-unsafe";
+pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 
 /// The alternative of a statement that only lacks the copying tool.
-pub const INSTALL_COPY_TOOL: &str = "install-copy-tool";
+pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
 
 /// By how much a statement may be longer than the shortest one and still be as short as it gets: by chance they differ by
 /// more.

@@ -15,7 +15,7 @@ use crate::sql::{Dialect, quote_name};
 use crate::verify::{Object, ObjectKind};
 
 /// Accepting this code allows a statement after which a trigger fails, and with it the writes that run it.
-pub const TRIGGER_FAILS: &str = "trigger-fails";
+pub(crate) const TRIGGER_FAILS: &str = "trigger-fails";
 
 /// Whether a statement may take something away that others name.
 pub(super) fn takes(tree: &Statement, sql: &str) -> bool {
@@ -368,7 +368,7 @@ fn words(thing: &Thing) -> String {
 }
 
 /// Why a statement must not run: a trigger would fail, and the writes with it.
-pub fn obstacle(dependent: &Dependent) -> Option<Reason> {
+pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
     let stops = dependent.stops.as_ref().filter(|_| dependent.sure)?;
     let (object, needs) = (&dependent.object, &dependent.needs);
     let name = format!("{}.{}", quote_name(&object.database), quote_name(&object.name));
@@ -383,7 +383,7 @@ pub fn obstacle(dependent: &Dependent) -> Option<Reason> {
 }
 
 /// The other objects that fail, in one sentence for each way.
-pub fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
+pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
     const MOST: usize = 20;
     let mut reasons = Vec::new();
     for sure in [true, false] {

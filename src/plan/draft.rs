@@ -169,7 +169,7 @@ impl Draft {
     }
 
     /// The codes of the reasons for which the server would not take it.
-    pub fn refusing(&self) -> Vec<String> {
+    pub(crate) fn refusing(&self) -> Vec<String> {
         let written = self.judgement.refused().map(|reason| reason.code.as_str());
         self.problems.iter().map(|refusal| refusal.code).chain(written).map(ToOwned::to_owned).collect()
     }

@@ -92,7 +92,7 @@ fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
 }
 
 /// Reads the statements of a plan once more, as its texts were read, and judges them on `catalog`, which then follows them.
-pub fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Draft> {
+pub(crate) fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Draft> {
     let mut reader = Reader::new(None, catalog, profile);
     let initial = profile.settings.dialect;
     let mut dialect = initial;

@@ -90,7 +90,7 @@ impl Amount {
     }
 
     /// Whether the files of a table are much larger than its statistics say.
-    pub fn statistics_are_old(facts: &TableFacts) -> bool {
+    pub(crate) fn statistics_are_old(facts: &TableFacts) -> bool {
         filled(facts) > OLD * as_f64(facts.data_bytes.unwrap_or(0) + facts.index_bytes.unwrap_or(0))
     }
 
@@ -134,7 +134,7 @@ impl Job {
     }
 
     /// Seconds that it costs however few rows there are.
-    pub fn overhead(&self, costs: &Costs) -> f64 {
+    pub(crate) fn overhead(&self, costs: &Costs) -> f64 {
         let (once, more) = match self.labour {
             Labour::Nothing => (costs.brief, ONE_MORE_FILE[0]),
             Labour::Keys => (costs.fixed, ONE_MORE_FILE[1]),
@@ -184,7 +184,7 @@ impl Job {
 }
 
 /// Seconds of a roll: for every node the DDL, the catch-up after it, and the settling before the next node.
-pub fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy: &Policy) -> f64 {
+pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy: &Policy) -> f64 {
     // A drain ends when the application's pools renew; a second is what ProxySQL and HAProxy needed with pools that
     // do. The policy's time-out bounds it.
     let drain = policy.drain_timeout.min(Duration::from_secs(1)).as_secs_f64();
@@ -196,12 +196,12 @@ pub fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy: &Poli
 
 /// How long writes wait at most, in seconds, while a copying tool is at work: the longest gap was 0.12 s under load
 /// (measured on 10.11.19), for the triggers' and the swap's definitions, which are TOI.
-pub const COPY_STALL_SECONDS: f64 = 0.1;
+pub(crate) const COPY_STALL_SECONDS: f64 = 0.1;
 
 /// Seconds that a copying tool needs, `None` when the size is not known: every row goes into a new table and its keys, chunk
 /// after chunk, each replicated, with pauses. That was 2.3 times as slow as the server's own copy (870 MB in 68 s, where a copy
 /// inside the server did 30 MB/s; measured).
-pub fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
+pub(crate) fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
     const SLOWER: f64 = 2.3;
     let copy = Job { labour: Labour::Copy, ..*job };
     Some(1.0 + SLOWER * copy.seconds(amount, memory, rates)?)

@@ -27,17 +27,17 @@ pub struct NodeObservation {
 }
 
 /// The nodes that answered, by name.
-pub fn seen_nodes(nodes: &[NodeObservation]) -> impl Iterator<Item = (&str, &NodeFacts)> {
+pub(crate) fn seen_nodes(nodes: &[NodeObservation]) -> impl Iterator<Item = (&str, &NodeFacts)> {
     nodes.iter().filter_map(|node| Some((node.node.as_str(), node.facts.as_ref().ok()?)))
 }
 
 /// What one node said; `None` when it said nothing.
-pub fn seen_node<'a>(nodes: &'a [NodeObservation], name: &str) -> Option<&'a NodeFacts> {
+pub(crate) fn seen_node<'a>(nodes: &'a [NodeObservation], name: &str) -> Option<&'a NodeFacts> {
     seen_nodes(nodes).find(|(node, _)| *node == name).map(|(_, facts)| facts)
 }
 
 /// The nodes that said nothing, and why; those with the same reason stand together.
-pub fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> {
+pub(crate) fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> {
     let mut groups: Vec<(String, &Unseen)> = Vec::new();
     for node in nodes {
         let Err(why) = &node.facts else { continue };
@@ -68,7 +68,7 @@ pub enum NodeState {
 
 impl NodeState {
     /// From the number that the provider uses.
-    pub fn from_number(number: u64) -> Self {
+    pub(crate) fn from_number(number: u64) -> Self {
         match number {
             1 => Self::Joining,
             2 => Self::Donor,
@@ -197,22 +197,22 @@ impl NodeFacts {
     }
 
     /// Whether the account has this privilege there, by whatever grant; `false` when its grants could not be read.
-    pub fn may_on(&self, privilege: &str, on: &Level) -> bool {
+    pub(crate) fn may_on(&self, privilege: &str, on: &Level) -> bool {
         self.may(privilege) == Some(true) || self.grants.iter().any(|grant| grant.allows(privilege, on))
     }
 
     /// Whether rows change here that pass no trigger: those that it takes from another server's binary log.
-    pub fn passes_triggers_by(&self) -> bool {
+    pub(crate) fn passes_triggers_by(&self) -> bool {
         self.follows && self.global("slave_run_triggers_for_rbr").is_none_or(|runs| runs == "NO")
     }
 
     /// How many of the members are arbitrators (garbd): these have no address for clients.
-    pub fn arbitrators(&self) -> u64 {
+    pub(crate) fn arbitrators(&self) -> u64 {
         self.members.iter().filter(|address| address.is_empty()).count() as u64
     }
 
     /// How many of the members hold data.
-    pub fn data_nodes(&self) -> u64 {
+    pub(crate) fn data_nodes(&self) -> u64 {
         // A node that is no member says that there are none, and has an empty list of addresses.
         self.cluster_size.saturating_sub(self.arbitrators())
     }

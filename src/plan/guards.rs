@@ -11,7 +11,7 @@ use crate::ddl::{Guard, Reason, parse};
 use crate::sql::{Dialect, quote_name as quote};
 
 /// What the names of all triggers begin with that a roll makes. They are no part of anybody's schema.
-pub const GUARD_PREFIX: &str = "galera_schema_guard_";
+pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
 
 /// Why triggers do not see all rows.
 pub(super) const PASSED_BY: &str = "a node replicates from another server and runs no triggers for these rows. Stop that replication during the \
@@ -63,7 +63,7 @@ impl TableGuards {
     }
 
     /// Why the account that asked cannot make triggers on a table.
-    pub fn objection(table: &TableName, facts: &NodeFacts) -> Option<Reason> {
+    pub(crate) fn objection(table: &TableName, facts: &NodeFacts) -> Option<Reason> {
         let sql = format!(
             "CREATE TRIGGER {0}.`t` BEFORE INSERT ON {0}.{1} FOR EACH ROW BEGIN END",
             quote(&table.database),

@@ -54,7 +54,7 @@ impl Keeping {
     }
 
     /// Says of drafts that were made with it why they destroy data all the same.
-    pub fn explain(&self, drafts: &mut [Draft]) {
+    pub(crate) fn explain(&self, drafts: &mut [Draft]) {
         for draft in drafts.iter_mut().filter(|draft| !draft.destroys.is_empty()) {
             draft.not_kept = self.why_not.get(&draft.part_of.written).cloned();
         }

@@ -8,7 +8,7 @@ use crate::ddl::model::{Applied, Catalog, Table};
 use crate::ddl::{Loss, Lost, Reason};
 
 /// The code of the reason that names a loss, and of the word by which a person accepts it.
-pub const DATA_LOSS: &str = "data-loss";
+pub(crate) const DATA_LOSS: &str = "data-loss";
 
 impl fmt::Display for Destroyed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,7 +38,7 @@ impl Destroyed {
 }
 
 /// A number with commas between its thousands.
-pub fn thousands(number: impl ToString) -> String {
+pub(crate) fn thousands(number: impl ToString) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {

@@ -538,7 +538,7 @@ fn without_null(applied: &Applied, home: Option<&str>) -> BTreeSet<Place> {
 
 /// Why a table or a column cannot go after it was copied in parts, unless that was accepted: what clients have written since is in
 /// no copy.
-pub fn copied_meanwhile(
+pub(crate) fn copied_meanwhile(
     drafts: &[Draft],
     accepted: &[String],
     sizes: &BTreeMap<TableName, TableFacts>,

@@ -16,7 +16,7 @@ const DIFFERS: &str = "server-differs";
 
 impl Draft {
     /// Takes over what the server did on an empty copy.
-    pub fn take_played(&mut self, played: Played) {
+    pub(crate) fn take_played(&mut self, played: Played) {
         self.played = Some(played);
         let Some(algorithm) = self.judgement.algorithm else { return };
         let lock = self.judgement.lock;
@@ -53,7 +53,7 @@ impl Draft {
     }
 
     /// Says that the server leaves another definition than the rules foresee. Its own one counts from then on.
-    pub fn leaves_other(&mut self, table: &str) {
+    pub(crate) fn leaves_other(&mut self, table: &str) {
         self.differs(format!(
             "On an empty copy the server left another definition of {table} than the rules of this program foresee. The plan \
              counts on the server's. Please report the statement and the table."

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// How many rows one transaction may change, about: the other nodes apply it as one piece, and clients wait for that.
-pub const ONE_TRANSACTION: u64 = 50_000;
+pub(crate) const ONE_TRANSACTION: u64 = 50_000;
 
 /// What to do with sessions that are still on a node when the drain's time is over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +87,7 @@ impl Policy {
     }
 
     /// Its limits by name, in words that change when they do.
-    pub fn in_words(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
+    pub(crate) fn in_words(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let after = match self.after_drain_timeout {
             AfterDrainTimeout::Stop => "stop",
             AfterDrainTimeout::CloseIdle => "close-idle",

@@ -20,7 +20,7 @@ pub enum RateSource {
 impl RateSource {
     /// By which factor the actual time may exceed the estimate. One calibration holds a factor of 2 in both
     /// directions, so the upper end that decisions are made on is twice the estimate; a default may be off by more.
-    pub const fn uncertainty(self) -> f64 {
+    pub(crate) const fn uncertainty(self) -> f64 {
         match self {
             Self::History | Self::Calibrated => 2.0,
             Self::Default => 3.0,
@@ -249,7 +249,7 @@ impl Rates {
     /// These rates, corrected by what runs took that were predicted with the same costs; newest last. An algorithm that
     /// no run shows is taken to be as much slower or faster as the slowest of the others.
     #[must_use]
-    pub fn corrected(self, samples: &[Sample]) -> Self {
+    pub(crate) fn corrected(self, samples: &[Sample]) -> Self {
         let seen = |algorithm| {
             let usual = self.factor(Job::usual(algorithm).labour);
             let mut factors: Vec<f64> = samples
@@ -285,7 +285,7 @@ impl Rates {
     }
 
     /// By which factor the actual time may exceed an estimate made with these rates.
-    pub fn uncertainty(&self) -> f64 {
+    pub(crate) fn uncertainty(&self) -> f64 {
         self.source.uncertainty().max(self.spread)
     }
 }

@@ -214,7 +214,7 @@ const WORDS: &[&str] = &[
 
 /// What a text does besides reading: it calls a stored function, takes a lock or a number of a sequence, waits, or writes
 /// a file. `None` where it only reads, so that it can be evaluated for a plan.
-pub fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
+pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
     /// Built-in functions that only read, besides those that [`gives_one_value`](crate::ddl::gives_one_value) knows.
     const READ: &[&str] = &[
         "bit_and",
@@ -549,7 +549,7 @@ pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
 }
 
 /// Where the limit of a statement's own SET STATEMENT is lifted: after its last setting, of which the last one counts.
-pub fn lift_at(statement: &Statement) -> Option<u32> {
+pub(crate) fn lift_at(statement: &Statement) -> Option<u32> {
     let limited = statement.set_statement.iter().any(|one| one.name == "max_statement_time");
     statement.set_statement.last().filter(|_| limited).map(|last| last.value.end)
 }

@@ -47,7 +47,7 @@ impl Method {
     }
 
     /// Whether rows are copied while clients work, before one statement puts the copy in the old one's place.
-    pub const fn swaps(self) -> bool {
+    pub(crate) const fn swaps(self) -> bool {
         matches!(self, Self::NewColumn | Self::PtOsc)
     }
 }
@@ -139,7 +139,7 @@ pub struct LateCheck {
 
 impl LateCheck {
     /// Whether the query shows the keys of the rows. A plan that is read back from the journal has its text only.
-    pub fn shows_keys(&self) -> bool {
+    pub(crate) fn shows_keys(&self) -> bool {
         !self.sql.starts_with("SELECT 1 ")
     }
 }
@@ -298,7 +298,7 @@ pub struct PlannedStatement {
 
 impl PlannedStatement {
     /// Whether running it sends anything to a node.
-    pub fn touches_cluster(&self) -> bool {
+    pub(crate) fn touches_cluster(&self) -> bool {
         !self.idle
     }
 
@@ -393,7 +393,7 @@ impl Plan {
     }
 
     /// The statements of the pass of that number, in order.
-    pub fn statements_of(&self, pass: usize) -> Vec<&PlannedStatement> {
+    pub(crate) fn statements_of(&self, pass: usize) -> Vec<&PlannedStatement> {
         let pass = self.passes.get(pass).into_iter();
         pass.flat_map(|pass| &pass.statements).filter_map(|index| self.statement(*index)).collect()
     }
@@ -405,7 +405,7 @@ impl Plan {
 
     /// Whether another plan sends the same texts by the same methods, in the same order and in the same sessions, whatever
     /// it expects them to cost.
-    pub fn does_the_same(&self, other: &Self) -> bool {
+    pub(crate) fn does_the_same(&self, other: &Self) -> bool {
         let deed = |one: &PlannedStatement| {
             let PlannedStatement {
                 sql,
@@ -455,12 +455,12 @@ pub enum Override {
 
 impl Override {
     /// Whether a statement may come to be rolled.
-    pub fn may_roll(self) -> bool {
+    pub(crate) fn may_roll(self) -> bool {
         matches!(self, Self::Auto | Self::Rsu)
     }
 
     /// Whether the plan chooses.
-    pub fn is_auto(&self) -> bool {
+    pub(crate) fn is_auto(&self) -> bool {
         *self == Self::Auto
     }
 }
@@ -563,7 +563,7 @@ pub struct RowWork {
 
 impl RowWork {
     /// A transaction of its own for each part.
-    pub fn in_parts(unit: usize, parts: Parts) -> Self {
+    pub(crate) fn in_parts(unit: usize, parts: Parts) -> Self {
         Self { unit, parts: Some(parts), ..Self::default() }
     }
 }

@@ -6,7 +6,7 @@
 /// Galera, `pc::Proto::have_quorum`: twice the weight of those that remain, plus that of those that left, must be more
 /// than the weight of the last primary component. So a clean leave takes its weight out of the count and a loss does
 /// not; and when nothing but weight 0 remains, no node is primary, however cleanly the others went.
-pub fn stays_primary(all: u64, left: u64, lost: u64) -> bool {
+pub(crate) fn stays_primary(all: u64, left: u64, lost: u64) -> bool {
     let remaining = all.saturating_sub(left).saturating_sub(lost);
     remaining.saturating_mul(2).saturating_add(left) > all
 }

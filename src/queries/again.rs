@@ -168,7 +168,7 @@ impl Step {
     }
 
     /// Whether a column that it sets depends on this one, or on any where it is `None`.
-    pub fn is_from(&self, set: &str, source: Option<&str>) -> bool {
+    pub(crate) fn is_from(&self, set: &str, source: Option<&str>) -> bool {
         let values = self.sets.iter().filter(|(column, _)| column == set).map(|(_, value)| value);
         let mut columns = values.chain(&self.condition).flat_map(|value| &value.columns);
         source.is_none_or(|source| columns.any(|column| column.name == source))
@@ -203,12 +203,12 @@ impl Step {
     }
 
     /// Whether the column is only given a value where it has none.
-    pub fn only_fills(&self, column: &str) -> bool {
+    pub(crate) fn only_fills(&self, column: &str) -> bool {
         self.condition.as_ref().is_some_and(|condition| condition.nulls.iter().any(|null| null == column))
     }
 
     /// Whether all that it sets are literals.
-    pub fn is_fixed(&self) -> bool {
+    pub(crate) fn is_fixed(&self) -> bool {
         self.sets.iter().all(|(_, value)| value.is_fixed)
     }
 

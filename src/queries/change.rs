@@ -36,7 +36,7 @@ impl Verb {
     }
 
     /// The event of a trigger, by its word.
-    pub fn of_trigger(word: &str) -> Option<Self> {
+    pub(crate) fn of_trigger(word: &str) -> Option<Self> {
         [Self::Insert, Self::Update, Self::Delete].into_iter().find(|verb| verb.word().eq_ignore_ascii_case(word))
     }
 }
@@ -65,13 +65,13 @@ pub struct Change {
 
 impl Change {
     /// Whether the rows are the same after it has run once more.
-    pub fn may_run_twice(&self) -> bool {
+    pub(crate) fn may_run_twice(&self) -> bool {
         self.settles || matches!(self.verb, Verb::Delete | Verb::Replace)
     }
 
     /// Whether a query in the statement reads the table that it changes: then each row depends on the others. Names without a
     /// database are of `database`; where that is not known, they may be of any.
-    pub fn reads_its_own(&self, database: Option<&str>) -> bool {
+    pub(crate) fn reads_its_own(&self, database: Option<&str>) -> bool {
         let home = |name: &Name| name.0.as_deref().or(database).map(str::to_lowercase);
         let same = |one: &Name, other: &Name| {
             one.1.eq_ignore_ascii_case(&other.1) && home(one).zip(home(other)).is_none_or(|(one, other)| one == other)
@@ -171,7 +171,7 @@ fn a_value_has(update: &ast::Update, is_so: &dyn Fn(&Assignment, &Expr) -> bool)
 }
 
 /// Whether a statement is `SELECT SETVAL(s, 1000)` or `DO SETVAL(..)`: it reads no row, and moves a sequence on.
-pub fn sets_sequence(sql: &str, dialect: Dialect) -> bool {
+pub(crate) fn sets_sequence(sql: &str, dialect: Dialect) -> bool {
     let tokens = tokens(sql, dialect);
     let asks = tokens.first().is_some_and(|first| first.is_word(sql, "SELECT") || first.is_word(sql, "DO"));
     asks && tokens.windows(2).any(|two| {
@@ -186,7 +186,7 @@ fn read(sql: &str) -> Option<ast::Statement> {
 }
 
 /// A query that gives a row for each row that the statement writes, or more.
-pub fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
+pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
     let mut depth = 0_usize;

@@ -19,7 +19,8 @@ mod usage;
 mod uses;
 
 pub use again::{Kind, Step, Target, Targets, again};
-pub use change::{Change, Verb, change, sets_sequence, written_rows};
+pub use change::{Change, Verb, change};
+pub(crate) use change::{sets_sequence, written_rows};
 pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
 pub use log::{Log, Seen};

@@ -180,7 +180,7 @@ impl Parts {
     }
 
     /// What a query selects so that each value of the key comes back as an SQL literal.
-    pub fn literals(&self) -> String {
+    pub(crate) fn literals(&self) -> String {
         let literal = |column: &KeyColumn| {
             let name = quote_name(&column.name);
             match column.kind {

@@ -60,7 +60,7 @@ impl Thing {
     }
 
     /// The name without which no query uses it: of a column that is its table, because of `SELECT *`.
-    pub fn needle(&self) -> &str {
+    pub(crate) fn needle(&self) -> &str {
         match self {
             Self::Column(table, _) | Self::Key(table, _) => &table.table,
             other => other.word(),

@@ -83,7 +83,7 @@ impl Line {
 
 /// The lines of the picture, each no wider than the terminal and no more than fit. `turn` moves with time, to show that
 /// something goes on.
-pub fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<String> {
+pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<String> {
     let width = usize::from(screen.style.width);
     let line = || Line::new(screen);
     let doing = line().add(colour(AnsiColor::Cyan), &spinner(turn, screen.unicode).to_string());

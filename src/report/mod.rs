@@ -18,5 +18,6 @@ pub mod uses;
 pub mod verify;
 
 pub use fold::fold;
-pub use printable::{json, one_line, page, printable};
+pub use printable::{json, page};
+pub(crate) use printable::{one_line, printable};
 pub use style::{Style, table};

@@ -17,7 +17,7 @@ use crate::sql::without_secrets;
 use crate::upgrade::{self, Step, UpgradePlan};
 
 use lanes::{Lane, Span, lanes};
-pub use words::notes_of_steps;
+pub(crate) use words::notes_of_steps;
 use words::{clock, verdict};
 
 const STYLE: &str = include_str!("page/style.css");

@@ -8,12 +8,12 @@ use std::fmt::Write;
 
 /// The text without anything that a terminal would obey or hide: control characters and those that turn the direction of
 /// writing show as escapes. Line breaks and tabs stay.
-pub fn printable(text: &str) -> Cow<'_, str> {
+pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, is_hidden)
 }
 
 /// The same on one line: a name with a line break in it cannot pass for two entries.
-pub fn one_line(text: &str) -> Cow<'_, str> {
+pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escaped(text, |char| is_hidden(char) || matches!(char, '\n' | '\t'))
 }
 

@@ -6,8 +6,9 @@ mod open;
 mod past;
 mod remaining;
 
-pub use human::{Line, Shown, answer, headline, matters, next_step, show, words};
+pub use human::{Line, Shown, answer, show, words};
+pub(crate) use human::{headline, matters, next_step};
 pub use lines::ndjson;
 pub use open::open;
 pub use past::history;
-pub use remaining::remaining;
+pub(crate) use remaining::remaining;

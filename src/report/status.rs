@@ -57,7 +57,7 @@ pub struct Standing {
 
 impl Status {
     /// Whether everything configured was seen.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.nodes.iter().all(|node| node.facts.is_ok())
             && self.balancers.iter().all(|balancer| balancer.error.is_none())
             && self.run.is_ok()
@@ -88,7 +88,7 @@ impl Status {
     }
 
     /// What stands in the way of a schema change besides the checks of the nodes: an open run, and the balancers.
-    pub fn obstacles(&self) -> Vec<Finding> {
+    pub(crate) fn obstacles(&self) -> Vec<Finding> {
         let finding = |check: &str, saw: String, advice: String| Finding {
             check: check.to_owned(),
             verdict: Verdict::Failed,

@@ -16,7 +16,8 @@ use crate::run::{Event, Stamped};
 use crate::upgrade::Step;
 
 pub use board::{Board, End, Row};
-pub use legs::{Leg, legs, upgrade_legs};
+pub use legs::Leg;
+pub(crate) use legs::{legs, upgrade_legs};
 pub use meter::{Meter, Point, Pulse, Reading};
 
 /// What a node is at.
@@ -76,7 +77,7 @@ impl Stage {
 }
 
 /// What a node is at in a step of an upgrade; `None` where that changes nothing.
-pub fn stage_of(step: Step) -> Option<Stage> {
+pub(crate) fn stage_of(step: Step) -> Option<Stage> {
     Some(match step {
         Step::Drain => Stage::Draining,
         Step::Stop | Step::Install | Step::Configure | Step::Start => Stage::Down,
@@ -87,7 +88,7 @@ pub fn stage_of(step: Step) -> Option<Stage> {
 }
 
 /// What an upgrade waits for in a step.
-pub fn waits_in(step: Step, node: &str) -> String {
+pub(crate) fn waits_in(step: Step, node: &str) -> String {
     match step {
         Step::Check | Step::Health => "looking at the nodes".to_owned(),
         Step::Capture => format!("writing down the state of {node}"),

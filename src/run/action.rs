@@ -121,7 +121,7 @@ impl Action {
     }
 
     /// Whether it can be broken off without leaving anything that the state does not show.
-    pub fn can_be_cancelled(&self) -> bool {
+    pub(crate) fn can_be_cancelled(&self) -> bool {
         matches!(
             self,
             Self::Survey

@@ -40,7 +40,7 @@ impl Outcome {
     }
 
     /// The outcome of a command that failed before there was a run.
-    pub fn of_failure(code: ExitCode) -> Self {
+    pub(crate) fn of_failure(code: ExitCode) -> Self {
         match code {
             ExitCode::Unobservable => Self::Unobservable,
             ExitCode::Undone => Self::Undone,
@@ -51,7 +51,7 @@ impl Outcome {
     }
 
     /// Whether nothing of the run is left to be done: the run is history.
-    pub fn is_final(self) -> bool {
+    pub(crate) fn is_final(self) -> bool {
         !matches!(self, Self::Resumable | Self::Unknown)
     }
 

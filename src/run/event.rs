@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use super::{Direction, Outcome};
 
 /// The version of the events' form.
-pub const EVENT_VERSION: u32 = 1;
+pub(crate) const EVENT_VERSION: u32 = 1;
 
 /// One thing that happened. Times in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -98,7 +98,7 @@ impl MethodState {
 
     /// The same without a window and guards, so that a survey does not look for them.
     #[must_use]
-    pub fn unguarded(self) -> Self {
+    pub(crate) fn unguarded(self) -> Self {
         if let Self::Rsu(_) = self { Self::Rsu(Rsu::default()) } else { self }
     }
 }
@@ -118,7 +118,7 @@ pub enum Extent {
 
 impl Extent {
     /// Whether there may be anything.
-    pub fn is_there(self) -> bool {
+    pub(crate) fn is_there(self) -> bool {
         self != Self::Nothing
     }
 

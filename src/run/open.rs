@@ -47,12 +47,12 @@ pub struct OpenRun {
 
 impl OpenRun {
     /// Whether nodes may hold different schemas or versions because of it, and are to.
-    pub fn parts_nodes(&self) -> bool {
+    pub(crate) fn parts_nodes(&self) -> bool {
         matches!(self.kind, RunKind::Apply | RunKind::Upgrade)
     }
 
     /// Whether something is left to be done when its process dies.
-    pub fn must_be_ended(&self) -> bool {
+    pub(crate) fn must_be_ended(&self) -> bool {
         !RunKind::HARMLESS.contains(&self.kind)
     }
 
@@ -91,7 +91,7 @@ impl OpenRun {
     }
 
     /// What to do about it, in words.
-    pub fn way_on(&self) -> &'static str {
+    pub(crate) fn way_on(&self) -> &'static str {
         match (self.life, self.kind) {
             (Life::Alive, _) => "Wait until it has ended; `schema status` shows where it is.",
             (_, RunKind::Upgrade) => {
@@ -110,7 +110,7 @@ impl OpenRun {
     }
 
     /// What to do before what it has left on the nodes is looked at one by one.
-    pub fn comes_first(&self) -> String {
+    pub(crate) fn comes_first(&self) -> String {
         match self.life {
             Life::Alive => "Wait until the run that is in progress has ended.".to_owned(),
             Life::Dead | Life::Stopped => format!("End the run that is open first: `{}`.", self.next()),

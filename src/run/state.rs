@@ -39,7 +39,7 @@ pub struct Node {
 
 impl Node {
     /// In rotation and not desynced: nothing of this run is left on it.
-    pub fn in_service(&self) -> bool {
+    pub(crate) fn in_service(&self) -> bool {
         self.place == Place::Serving && !self.desynced
     }
 }
@@ -76,7 +76,7 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// The exit code of a run that ends with this before it has changed anything.
-    pub fn untouched(self) -> ExitCode {
+    pub(crate) fn untouched(self) -> ExitCode {
         match self {
             Self::Refused | Self::LeaseLost => ExitCode::Refused,
             Self::Unobservable => ExitCode::Unobservable,
@@ -211,14 +211,14 @@ impl State {
 
     /// The state of a run that another process has begun, and of which the journal holds no step: nothing was done, or
     /// somebody has lost what was.
-    pub fn without_record(plan: &RunPlan) -> Self {
+    pub(crate) fn without_record(plan: &RunPlan) -> Self {
         Self { now: Now { without_record: true, ..Now::default() }, ..Self::fresh(plan) }
     }
 
     /// What another process makes of a state that it found in the journal: the same knowledge, to be checked, and a
     /// goal of its own.
     #[must_use]
-    pub fn taken_over(mut self, goal: Goal) -> Self {
+    pub(crate) fn taken_over(mut self, goal: Goal) -> Self {
         self.goal = goal;
         self.fault = None;
         for node in &mut self.nodes {
@@ -278,7 +278,7 @@ impl State {
     }
 
     /// Whether every node holds so many statements of the pass.
-    pub fn all_hold(&self, statements: usize) -> bool {
+    pub(crate) fn all_hold(&self, statements: usize) -> bool {
         self.nodes.iter().all(|node| node.done == statements)
     }
 

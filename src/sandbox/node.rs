@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// The port that HAProxy asks for this node's health where the sandbox checks by HTTP ([`super::ClusterCheck`]).
-    pub fn check_port(&self) -> u16 {
+    pub(crate) fn check_port(&self) -> u16 {
         self.ports.check
     }
 
@@ -105,7 +105,7 @@ impl Node {
     }
 
     /// The server's error log.
-    pub fn error_log(&self) -> PathBuf {
+    pub(crate) fn error_log(&self) -> PathBuf {
         self.dir.join("error.log")
     }
 

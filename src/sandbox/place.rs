@@ -43,7 +43,7 @@ impl Place {
 }
 
 /// Where sandboxes live that were given no folder: one per user in the system's temporary folder.
-pub fn default_base() -> PathBuf {
+pub(crate) fn default_base() -> PathBuf {
     std::env::temp_dir().join(format!("schema-sandbox-{}", nix::unistd::geteuid()))
 }
 

@@ -30,7 +30,7 @@ impl Scoped {
     ///
     /// # Errors
     /// As [`Sandbox::up`].
-    pub async fn up_at(place: &Place, options: &Options, watch: impl FnMut(UpEvent)) -> Result<Self, Error> {
+    pub(crate) async fn up_at(place: &Place, options: &Options, watch: impl FnMut(UpEvent)) -> Result<Self, Error> {
         // Noted before anything is started, so that a signal in between finds it.
         let mut note = Note::write(&place.dir);
         match Sandbox::up(place, options, watch).await {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::error::{Error, Result};
 
 /// The Debian and Ubuntu packages that a sandbox needs.
-pub const DEBIAN_PACKAGES: [&str; 4] = ["mariadb-server", "galera-4", "rsync", "haproxy"];
+pub(crate) const DEBIAN_PACKAGES: [&str; 4] = ["mariadb-server", "galera-4", "rsync", "haproxy"];
 
 /// Where programs of the system are, for programs that call others (the state transfer scripts do).
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -24,7 +24,7 @@ pub(super) struct Server {
 
 /// The packages of [`DEBIAN_PACKAGES`] whose programs are not there, for servers in `prefix` (the system's when
 /// `None`).
-pub fn missing_packages(prefix: Option<&Path>) -> Vec<&'static str> {
+pub(crate) fn missing_packages(prefix: Option<&Path>) -> Vec<&'static str> {
     match look(prefix) {
         Err(Error::Missing { packages, .. }) => packages,
         _ => Vec::new(),

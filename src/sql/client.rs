@@ -103,16 +103,16 @@ pub(super) fn read(text: &str) -> Option<Client> {
 }
 
 /// Whether a text has a comment whose content only the node runs that gets the text (10.11.19); the other nodes skip it.
-pub fn is_for_one_node(text: &str) -> bool {
+pub(crate) fn is_for_one_node(text: &str) -> bool {
     text.contains("/*!99997")
 }
 
 /// Character sets in which a byte of a letter may be a backslash or a quote.
-pub const UNSAFE_CHARSETS: &[&str] = &["big5", "cp932", "gb18030", "gbk", "sjis"];
+pub(crate) const UNSAFE_CHARSETS: &[&str] = &["big5", "cp932", "gb18030", "gbk", "sjis"];
 
 /// The dialect after a SET statement. A value that is read from a variable, as dumps do at their end, stands for
 /// the dialect at the file's beginning.
-pub fn dialect_after_set(statement: &Statement<'_>, initial: Dialect) -> Dialect {
+pub(crate) fn dialect_after_set(statement: &Statement<'_>, initial: Dialect) -> Dialect {
     let text = statement.text;
     let tokens = statement.tokens();
     let is = |token: Option<&Token>, words: &[&str]| {

@@ -3,7 +3,7 @@
 use super::{Dialect, Token, replaced, tokens};
 
 /// CREATE TRIGGER with this account as its owner, where the text names none or the current user. Any other text stays as it is.
-pub fn with_definer(sql: &str, dialect: Dialect, account: &str) -> String {
+pub(crate) fn with_definer(sql: &str, dialect: Dialect, account: &str) -> String {
     let tokens = tokens(sql, dialect);
     let is = |token: &Token, word: &str| token.is_word(sql, word);
     let Some(end) = tokens.iter().position(|token| is(token, "TRIGGER")) else { return sql.to_owned() };

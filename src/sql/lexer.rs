@@ -27,7 +27,7 @@ pub enum TokenKind {
 
 impl TokenKind {
     /// Whether the server's parser sees it.
-    pub const fn is_significant(self) -> bool {
+    pub(crate) const fn is_significant(self) -> bool {
         !matches!(self, Self::Comment | Self::CommentMark)
     }
 }
@@ -49,7 +49,7 @@ impl Token {
 
     /// Whether it is this keyword, in any case. A quoted identifier never is one.
     #[inline]
-    pub fn is_word(self, source: &str, word: &str) -> bool {
+    pub(crate) fn is_word(self, source: &str, word: &str) -> bool {
         let written = || source.as_bytes().get(self.span.range());
         self.span.range().len() == word.len()
             && self.kind == TokenKind::Word
@@ -349,7 +349,7 @@ pub fn replaced(sql: &str, tokens: &[Token], by: impl Fn(usize, &Token) -> Optio
 
 /// What a quoted identifier or a string stands for; any other text is returned as it is. Escapes of a string are
 /// resolved unless the dialect has none.
-pub fn unquote<'a>(text: &'a str, kind: TokenKind, dialect: Dialect) -> Cow<'a, str> {
+pub(crate) fn unquote<'a>(text: &'a str, kind: TokenKind, dialect: Dialect) -> Cow<'a, str> {
     let text = match kind {
         TokenKind::String => text.strip_prefix(['n', 'N']).unwrap_or(text),
         TokenKind::Quoted => text,

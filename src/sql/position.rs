@@ -47,7 +47,7 @@ impl LineIndex {
     }
 
     /// The same, counted on from a place that is known, where it is on the same line and before `offset`.
-    pub fn position_after(&self, text: &str, (from, known): (usize, Position), offset: usize) -> Position {
+    pub(crate) fn position_after(&self, text: &str, (from, known): (usize, Position), offset: usize) -> Position {
         let line = self.line(offset);
         let on_the_line = line == known.line && self.starts[line - 1] <= from && from <= offset;
         match text.get(from..offset).filter(|_| on_the_line) {

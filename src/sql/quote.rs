@@ -6,7 +6,7 @@ pub fn quote_name(name: &str) -> String {
 }
 
 /// The name in backquotes at the beginning, and what follows it.
-pub fn leading_name(text: &str) -> Option<(String, &str)> {
+pub(crate) fn leading_name(text: &str) -> Option<(String, &str)> {
     let mut rest = text.strip_prefix('`')?;
     let mut name = String::new();
     loop {
@@ -31,7 +31,7 @@ pub fn quote_text(text: &str) -> String {
 }
 
 /// A text that the server reads in the same way under every `sql_mode`, and that is not human-readable.
-pub fn hex_text(text: &str) -> String {
+pub(crate) fn hex_text(text: &str) -> String {
     let digits: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
     format!("_utf8mb4 x'{digits}'")
 }

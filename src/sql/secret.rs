@@ -11,7 +11,7 @@ const TELLING: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPT
 const TABLES: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "ANALYZE"];
 
 /// Whether the text of a statement may hold a secret. Rather yes than no.
-pub fn may_hold_secret(sql: &str) -> bool {
+pub(crate) fn may_hold_secret(sql: &str) -> bool {
     let upper = sql.to_uppercase();
     let mut words = upper.split(|c: char| !(c.is_alphanumeric() || c == '_'));
     let hinted = words.any(|word| TELLING.contains(&word) || word == "CONNECTION");
@@ -40,7 +40,7 @@ fn has_secret_variable(sql: &str) -> bool {
 
 /// The text for people, logs and events: where it may hold a secret, it is left out from the first quote after the
 /// sensitive keyword to the last quote of the statement, so that no `sql_mode` decides where a string ends.
-pub fn without_secrets(sql: &str) -> Cow<'_, str> {
+pub(crate) fn without_secrets(sql: &str) -> Cow<'_, str> {
     match may_hold_secret(sql).then(|| quoted_secret(sql)).flatten() {
         Some(place) => Cow::Owned(format!("{}'***'{}", &sql[..place.start], &sql[place.end..])),
         None => Cow::Borrowed(sql),
@@ -76,7 +76,7 @@ pub fn first_words(text: &str) -> String {
 }
 
 /// Lines of a file, of the same length, with stars in the place of what may be a secret.
-pub fn starred(lines: &str) -> Cow<'_, str> {
+pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
     match clauses_tell(lines).then(|| quoted_secret(lines)).flatten() {
         Some(place) => {
             let hidden: String = lines[place.clone()]

@@ -46,7 +46,7 @@ impl<'a> Source<'a> {
     }
 
     /// Where the first byte in this range of the text stands that is no character.
-    pub fn first_invalid(&self, range: Range<usize>) -> Option<usize> {
+    pub(crate) fn first_invalid(&self, range: Range<usize>) -> Option<usize> {
         let from = self.invalid.partition_point(|at| *at < range.start);
         self.invalid.get(from).copied().filter(|at| *at < range.end)
     }

@@ -25,7 +25,7 @@ impl ServerVersion {
     }
 
     /// The number that executable comments compare with: 101119 for 10.11.19.
-    pub const fn comment_number(self) -> u32 {
+    pub(crate) const fn comment_number(self) -> u32 {
         self.major as u32 * 10_000 + self.minor as u32 * 100 + self.patch as u32
     }
 
@@ -35,14 +35,14 @@ impl ServerVersion {
     }
 
     /// Whether only the series was named: no release that is meant for use ends in 0.
-    pub const fn is_series(self) -> bool {
+    pub(crate) const fn is_series(self) -> bool {
         self.patch == 0
     }
 
     /// Whether this release, or a later one of its series, holds a fix that first appeared in `fixed_in`, one
     /// release for each maintained series. A series older than all of them lacks the fix; one younger than all
     /// of them has it.
-    pub fn has_fix(self, fixed_in: &[ServerVersion]) -> bool {
+    pub(crate) fn has_fix(self, fixed_in: &[ServerVersion]) -> bool {
         match fixed_in.iter().find(|fix| fix.series() == self.series()) {
             Some(fix) => self >= *fix,
             None => fixed_in.iter().all(|fix| self.series() > fix.series()),

@@ -288,7 +288,7 @@ fn clean_shutdown(subject: &Subject) -> Check {
 
 /// How a node will come back after `away_seconds`, and for how many seconds the others keep what it misses; `None`
 /// when that is not known, or when nothing is written.
-pub fn forecast(nodes: &[NodeObservation], name: &str, away_seconds: f64) -> (TransferForecast, Option<f64>) {
+pub(crate) fn forecast(nodes: &[NodeObservation], name: &str, away_seconds: f64) -> (TransferForecast, Option<f64>) {
     let others = || seen_nodes(nodes).filter(|(node, _)| *node != name).map(|(_, facts)| facts);
     let cache = others().map(|node| node.gcache_bytes).collect::<Option<Vec<_>>>();
     let cache = cache.and_then(|sizes| sizes.into_iter().min());

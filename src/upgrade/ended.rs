@@ -7,7 +7,7 @@ use super::log::{LogReading, read, was_shut_down};
 
 /// What a host shows of a server's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Process {
+pub(crate) enum Process {
     /// It is there.
     Lives,
     /// It is not there any more.
@@ -18,7 +18,7 @@ pub enum Process {
 
 impl Process {
     /// Reads what `/proc/PID/stat` holds: `123 (mariadbd) S ...`. Nothing is a process that is gone.
-    pub fn of_stat(stat: &str) -> Self {
+    pub(crate) fn of_stat(stat: &str) -> Self {
         let Some((name, rest)) = stat.rsplit_once(')').and_then(|(head, rest)| Some((head.split_once('(')?.1, rest)))
         else {
             return Self::Gone;
@@ -32,7 +32,7 @@ impl Process {
 
 /// How a server has ended, as far as it can be seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum End {
+pub(crate) enum End {
     /// It was shut down to the end.
     Clean,
     /// Its last start never came as far as to open its doors, and its process is gone.
@@ -50,7 +50,7 @@ pub enum End {
 }
 
 /// What the log (`None` when it cannot be read) and the process say together.
-pub fn end(log: Option<&str>, process: Process) -> End {
+pub(crate) fn end(log: Option<&str>, process: Process) -> End {
     if process == Process::Lives {
         return End::Lives;
     }

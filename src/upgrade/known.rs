@@ -92,7 +92,7 @@ const PROVIDERS: &[(&str, u16, &str)] = &[
 
 /// A bug that this upgrade can meet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Hazard {
+pub(crate) struct Hazard {
     /// Where to read about it.
     pub id: String,
     /// Whether the upgrade is refused for it.
@@ -159,7 +159,7 @@ fn list(versions: &[ServerVersion]) -> String {
 
 /// A server option that a later version does not start with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RemovedOption {
+pub(crate) struct RemovedOption {
     /// The variable's name.
     pub name: &'static str,
     /// The first version without it. Where that is not known, the first after the last one that is known to have it.

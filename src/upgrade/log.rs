@@ -14,7 +14,7 @@ pub enum Severity {
 
 /// A line that should not be there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BadLine {
+pub(crate) struct BadLine {
     /// How bad it is.
     pub severity: Severity,
     /// The name of the kind of trouble.
@@ -28,7 +28,7 @@ pub struct BadLine {
 /// How a node got the write sets that it had missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
-pub enum Join {
+pub(crate) enum Join {
     /// It had missed nothing.
     NothingMissed,
     /// The missing write sets were replayed.
@@ -42,7 +42,7 @@ pub enum Join {
 
 /// What an error log says about the last start.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct LogReading {
+pub(crate) struct LogReading {
     /// Whether a start was found at all.
     pub started: bool,
     /// The process that it named.
@@ -108,7 +108,7 @@ const ORDINARY: &[&str] = &[
 const READY: &str = "ready for connections";
 
 /// Reads a log from its last start on. The text may begin in the middle of a line.
-pub fn read(text: &str) -> LogReading {
+pub(crate) fn read(text: &str) -> LogReading {
     let mut reading = LogReading::default();
     let mut local_state: Option<&str> = None;
     let mut missed = None;
@@ -155,7 +155,7 @@ pub fn read(text: &str) -> LogReading {
 /// Whether the server that started last has also been shut down to the end.
 ///
 /// A server that is configured to start silently logs nothing before it lets clients in, so that counts as a start too.
-pub fn was_shut_down(text: &str) -> bool {
+pub(crate) fn was_shut_down(text: &str) -> bool {
     let lines = || text.lines().rev();
     // InnoDB says "Shutdown completed; log sequence number ..." while the server still has things to do.
     let end = lines().position(|line| line.trim_end().ends_with("Shutdown complete"));

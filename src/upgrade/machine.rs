@@ -107,7 +107,7 @@ impl Step {
 /// How a step ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "result")]
-pub enum StepResult {
+pub(crate) enum StepResult {
     /// Done, and seen to be done.
     Done {
         /// What was seen, for the report.
@@ -126,7 +126,7 @@ pub enum StepResult {
 
 /// What is seen of a node before a run goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Observed {
+pub(crate) enum Observed {
     /// The server answers and runs the version that the run goes to.
     OnTarget,
     /// It answers with the target's numbers, and does not show which package of it it runs.
@@ -140,7 +140,7 @@ pub enum Observed {
 /// One line of the run's record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "entry")]
-pub enum Entry {
+pub(crate) enum Entry {
     /// A step is about to begin.
     Intent {
         /// On this node.
@@ -177,7 +177,7 @@ pub enum Entry {
 
 /// What has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub(crate) enum Event {
     /// The entry is durable in the journal.
     Recorded,
     /// The step that was asked for has ended.
@@ -188,7 +188,7 @@ pub enum Event {
 
 /// What is to be done next. There is always exactly one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// Write this to the journal, durably.
     Record(Entry),
     /// Carry out this step on this node.
@@ -216,7 +216,7 @@ pub enum Effect {
 
 /// How a run ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub(crate) enum Ending {
     /// Every node runs the target, in service.
     Complete,
     /// Stopped between two nodes: the run holds none out of service.
@@ -272,7 +272,7 @@ pub struct Turn {
 
 /// The run.
 #[derive(Clone, Debug)]
-pub struct Machine {
+pub(crate) struct Machine {
     nodes: Vec<Turn>,
     confirm_each: bool,
     at: usize,
@@ -288,7 +288,7 @@ pub struct Machine {
 
 impl Machine {
     /// A run over `nodes` in this order.
-    pub fn new(nodes: Vec<Turn>, confirm_each: bool) -> Self {
+    pub(crate) fn new(nodes: Vec<Turn>, confirm_each: bool) -> Self {
         let step = nodes.first().map_or(Step::Check, |turn| turn.begin);
         Self {
             mixed: nodes.iter().any(|turn| turn.begin != Step::Check),
@@ -307,7 +307,7 @@ impl Machine {
     /// The run that goes on where the recorded one ended. `order` are the nodes of its plan; a node without an
     /// observation counts as down. One that was made and never begun takes its `planned` turns: its nodes may begin
     /// half-way.
-    pub fn resume(
+    pub(crate) fn resume(
         planned: Vec<Turn>,
         order: &[String],
         record: &[Entry],
@@ -337,23 +337,23 @@ impl Machine {
     }
 
     /// Asks the run to end at the next point where every node is in service. Returns what it will still do.
-    pub fn request_stop(&mut self, reason: &str) -> &'static str {
+    pub(crate) fn request_stop(&mut self, reason: &str) -> &'static str {
         self.stop = Some(reason.to_owned());
         if self.step < Step::Stop { "put the node back into service" } else { "finish the node that is out of service" }
     }
 
     /// The node and the step at which the run stands.
-    pub fn position(&self) -> Option<(&str, Step)> {
+    pub(crate) fn position(&self) -> Option<(&str, Step)> {
         self.nodes.get(self.at).map(|turn| (turn.node.as_str(), self.step))
     }
 
     /// How the run begins.
-    pub fn begin(&mut self) -> Effect {
+    pub(crate) fn begin(&mut self) -> Effect {
         self.next_node()
     }
 
     /// What is to be done after `event`.
-    pub fn on(&mut self, event: Event) -> Effect {
+    pub(crate) fn on(&mut self, event: Event) -> Effect {
         match (self.phase, event) {
             (Phase::Asking, Event::Answered(true)) => self.intend(),
             (Phase::Asking, Event::Answered(false)) => {
@@ -487,7 +487,7 @@ impl Machine {
 }
 
 /// The last note of this kind about a node.
-pub fn note<'a>(record: &'a [Entry], name: &str, wanted: &str) -> Option<&'a serde_json::Value> {
+pub(crate) fn note<'a>(record: &'a [Entry], name: &str, wanted: &str) -> Option<&'a serde_json::Value> {
     let found = record.iter().rev().find_map(|entry| match entry {
         Entry::Note { node, key, value } if node == name && key == wanted => Some(value),
         _ => None,
@@ -497,7 +497,7 @@ pub fn note<'a>(record: &'a [Entry], name: &str, wanted: &str) -> Option<&'a ser
 
 /// The same record with nothing in it that is not needed to resume: what was last begun and last done on each node,
 /// and the last note of each kind.
-pub fn compact(record: &[Entry]) -> Vec<Entry> {
+pub(crate) fn compact(record: &[Entry]) -> Vec<Entry> {
     let superseded = |at: usize, entry: &Entry| {
         record[at + 1..].iter().any(|later| match (entry, later) {
             (Entry::Note { node: a, key: k, .. }, Entry::Note { node: b, key: l, .. }) => a == b && k == l,
@@ -516,7 +516,7 @@ pub fn compact(record: &[Entry]) -> Vec<Entry> {
 }
 
 /// The nodes that the record leaves out of service, or may.
-pub fn left_open(record: &[Entry], nodes: &[String]) -> Vec<String> {
+pub(crate) fn left_open(record: &[Entry], nodes: &[String]) -> Vec<String> {
     nodes.iter().filter(|node| last_of(record, node).is_open()).cloned().collect()
 }
 

@@ -21,21 +21,23 @@ mod target;
 mod timers;
 mod window;
 
-pub use check::{Check, Finding};
-pub use checks::forecast;
-pub use ended::{End, Process, end};
-pub use known::{Hazard, RemovedOption};
-pub use log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
-pub use machine::{
-    Direction, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
+pub(crate) use check::Finding;
+pub(crate) use checks::forecast;
+pub(crate) use ended::{End, Process, end};
+pub(crate) use log::was_shut_down;
+pub(crate) use log::{BadLine, Join, LogReading, Severity, read as read_log};
+pub(crate) use machine::left_open;
+pub(crate) use machine::{
+    Direction, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, note,
 };
-pub use plan::{NodePlan, UpgradePlan, make};
-pub use provider::ProviderVersion;
-pub use quorum::spares;
-pub use render::human;
-pub use series::needs_what_fails;
-pub use settings::{Agreement, OwnSettings};
-pub use surroundings::Surroundings;
-pub use target::{Runs, Target};
-pub use timers::{JOIN_OPTIONS, evicts, shortened, slow_timers, timers_as_option};
-pub use window::{TransferForecast, Window};
+pub(crate) use plan::{UpgradePlan, make};
+pub(crate) use provider::ProviderVersion;
+pub(crate) use quorum::spares;
+pub(crate) use render::human;
+pub(crate) use series::needs_what_fails;
+pub(crate) use settings::OwnSettings;
+pub(crate) use surroundings::Surroundings;
+pub(crate) use target::{Runs, Target};
+pub(crate) use timers::slow_timers;
+pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, timers_as_option};
+pub(crate) use window::TransferForecast;

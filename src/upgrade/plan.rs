@@ -71,19 +71,19 @@ impl UpgradePlan {
     }
 
     /// How long it is expected to take in all, in seconds; `None` where the plan does not say.
-    pub fn expected_seconds(&self) -> Option<f64> {
+    pub(crate) fn expected_seconds(&self) -> Option<f64> {
         #[allow(clippy::cast_precision_loss, reason = "a few nodes, and less than a day")]
         let (turns, watch) = (self.turns().len() as f64, self.watch_seconds as f64);
         (self.away_seconds > 0.0).then_some(turns * (self.away_seconds + self.settle_seconds) + watch)
     }
 
     /// Whether every node runs the target already.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.nodes.iter().all(|node| node.begin.is_none())
     }
 
     /// Whether a load balancer sent the node no sessions when the plan was made, so that it will not afterwards either.
-    pub fn found_out_of(&self, balancer: &str, node: &str) -> bool {
+    pub(crate) fn found_out_of(&self, balancer: &str, node: &str) -> bool {
         let planned = self.nodes.iter().find(|planned| planned.name == node);
         planned.is_some_and(|planned| planned.out_of_service.iter().any(|label| label == balancer))
     }
@@ -100,7 +100,7 @@ impl UpgradePlan {
     }
 
     /// The checks that stand in the way.
-    pub fn obstacles(&self) -> impl Iterator<Item = &Check> {
+    pub(crate) fn obstacles(&self) -> impl Iterator<Item = &Check> {
         self.checks.iter().filter(|check| {
             check.finding >= Finding::Refuse && !(check.acceptable && self.accepted.contains(&check.code))
         })
@@ -108,7 +108,7 @@ impl UpgradePlan {
 }
 
 /// Makes the plan.
-pub fn make(
+pub(crate) fn make(
     nodes: &[NodeObservation],
     around: &Surroundings,
     target: &Target,

@@ -5,7 +5,7 @@ use std::fmt;
 /// The version of the provider library, such as 26.4.23. The first number is the API and the same for all that this
 /// program meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ProviderVersion {
+pub(crate) struct ProviderVersion {
     /// 3 or 4: Galera 3 or Galera 4.
     pub generation: u16,
     /// The release, which fixes raise.
@@ -14,7 +14,7 @@ pub struct ProviderVersion {
 
 impl ProviderVersion {
     /// Reads `wsrep_provider_version`: `26.4.23(r1234)`, or `4.23(rXXXX)` as Debian builds it.
-    pub fn read(text: &str) -> Option<Self> {
+    pub(crate) fn read(text: &str) -> Option<Self> {
         let bare = text.split(['(', '-', ' ']).next()?;
         let numbers: Vec<u16> = bare.split('.').map(str::parse).collect::<Result<_, _>>().ok()?;
         let [.., generation, release] = numbers[..] else { return None };
@@ -25,7 +25,7 @@ impl ProviderVersion {
     ///
     /// Source: the provider's tagged sources; 26.4.19 from MariaDB/mariadb-docker issue 616. Releases between two
     /// known ones speak at least what the earlier one does, which is the worst case for a way back.
-    pub fn highest_group_protocol(self) -> Option<u16> {
+    pub(crate) fn highest_group_protocol(self) -> Option<u16> {
         if self.generation != 4 {
             return None;
         }

@@ -52,7 +52,7 @@ impl Votes {
 ///
 /// # Errors
 /// Says why not, or which weight could not be read.
-pub fn spares(nodes: &[NodeObservation], name: &str) -> Result<(), String> {
+pub(crate) fn spares(nodes: &[NodeObservation], name: &str) -> Result<(), String> {
     let votes = Votes::read(nodes)?;
     if votes.spares(name) { Ok(()) } else { Err(carries_all(name)) }
 }

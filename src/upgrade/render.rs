@@ -8,7 +8,7 @@ use super::window::TransferForecast;
 use super::{Direction, Runs, Step};
 
 /// The plan as text.
-pub fn human(plan: &UpgradePlan) -> String {
+pub(crate) fn human(plan: &UpgradePlan) -> String {
     let mut text = String::new();
     let verb = if plan.direction == Direction::Back { "Rollback" } else { "Upgrade" };
     let _ = writeln!(text, "{verb} to {}", plan.target.text);

@@ -61,7 +61,7 @@ pub(super) fn crosses_redo_format(from: ServerVersion, to: ServerVersion) -> boo
 
 /// Whether a node must not be begun because it may need a full transfer, and between these versions there is none.
 /// `from` is what it runs; what is not known is taken as the worst.
-pub fn needs_what_fails(expected: TransferForecast, from: Option<ServerVersion>, to: ServerVersion) -> bool {
+pub(crate) fn needs_what_fails(expected: TransferForecast, from: Option<ServerVersion>, to: ServerVersion) -> bool {
     expected != TransferForecast::Incremental && from.is_none_or(|from| crosses_redo_format(from, to))
 }
 

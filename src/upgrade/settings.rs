@@ -8,7 +8,7 @@ use crate::plan::facts::NodeFacts;
 
 /// A setting of a node that is not what it was before the upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Agreement {
+pub(crate) struct Agreement {
     /// The variable, or `wsrep_provider_options: name`.
     pub name: String,
     /// Before the node was stopped; `None` when it did not exist.
@@ -47,7 +47,7 @@ const PLACES: &[&str] = &["datadir", "log_error", "pid_file"];
 
 /// A node's own settings, as the journal keeps them while the node is away.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwnSettings {
+pub(crate) struct OwnSettings {
     /// Variables, by lower-case name.
     variables: BTreeMap<String, String>,
     /// `wsrep_provider_options`, key by key.
@@ -56,7 +56,7 @@ pub struct OwnSettings {
 
 impl OwnSettings {
     /// Extracts the node's settings that an upgrade must preserve, and where the server keeps its files.
-    pub fn of(facts: &NodeFacts) -> Self {
+    pub(crate) fn of(facts: &NodeFacts) -> Self {
         let wanted = |name: &str| is_watched(name) || PLACES.contains(&name);
         let variables = facts.globals.iter().filter(|(name, _)| wanted(name));
         Self {
@@ -66,7 +66,7 @@ impl OwnSettings {
     }
 
     /// The path of one of the server's files, such as `log_error`; empty where the server has none.
-    pub fn file(&self, variable: &str) -> Option<String> {
+    pub(crate) fn file(&self, variable: &str) -> Option<String> {
         let file = self.variables.get(variable)?;
         match self.variables.get("datadir") {
             Some(data) if !file.is_empty() && !file.starts_with('/') => {
@@ -77,7 +77,7 @@ impl OwnSettings {
     }
 
     /// What differs now. Variables that only one of the versions knows are reported as well, with the other side empty.
-    pub fn changes(&self, now: &Self) -> Vec<Agreement> {
+    pub(crate) fn changes(&self, now: &Self) -> Vec<Agreement> {
         let watched = |it: &Self| -> BTreeMap<String, String> {
             let variables = it.variables.iter().filter(|(name, _)| is_watched(name));
             let options = PROVIDER.iter().filter_map(|name| {

@@ -6,7 +6,7 @@ use super::ProviderVersion;
 
 /// What is known besides the nodes' own words.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Surroundings {
+pub(crate) struct Surroundings {
     /// How long ago the last backup was made, in seconds: not configured, not readable, or known.
     pub backup_age: Option<Result<u64, String>>,
     /// The oldest that it may be, in seconds.

@@ -26,7 +26,7 @@ pub struct Target {
 
 /// Whether a server runs a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Runs {
+pub(crate) enum Runs {
     /// It does.
     Yes,
     /// It runs another version, or another release or package revision of this one.
@@ -71,7 +71,7 @@ impl Target {
     ///
     /// An enterprise server shows its release: `10.6.20-16-MariaDB-enterprise-log`. Debian and Ubuntu build the
     /// package's revision in: `10.11.19-MariaDB-0+deb12u1-log`. MariaDB's own RPM packages show neither.
-    pub fn runs_on(&self, reported: &str) -> Runs {
+    pub(crate) fn runs_on(&self, reported: &str) -> Runs {
         let bare = reported.strip_prefix("5.5.5-").unwrap_or(reported);
         let Some((numbers, rest)) = split_numbers(bare) else { return Runs::No };
         if numbers.parse() != Ok(self.version) {

@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 /// The options with which a node comes back quickly, to be given at its start.
-pub const JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retrans_period=PT0.1S;pc.wait_prim=no";
+pub(crate) const JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retrans_period=PT0.1S;pc.wait_prim=no";
 
 /// Those of them that a running server takes.
 const TIMERS: [&str; 2] = ["evs.keepalive_period", "evs.join_retrans_period"];
@@ -30,7 +30,7 @@ const WAIT_PRIM: f64 = 0.5;
 type Options = BTreeMap<String, String>;
 
 /// The timers in a node's provider options that are longer than they need be, with their values.
-pub fn slow_timers(options: &Options) -> Options {
+pub(crate) fn slow_timers(options: &Options) -> Options {
     let slow = |name: &&str| {
         let value = options.get(*name)?;
         seconds(value).is_some_and(|time| time > LEAST.1).then(|| ((*name).to_owned(), value.clone()))
@@ -39,18 +39,18 @@ pub fn slow_timers(options: &Options) -> Options {
 }
 
 /// These timers at their least, as a value for `wsrep_provider_options`.
-pub fn shortened<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+pub(crate) fn shortened<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(|name| format!("{name}={}", LEAST.0)).collect::<Vec<_>>().join(";")
 }
 
 /// Timers with their values, as a value for `wsrep_provider_options`.
-pub fn timers_as_option(timers: &Options) -> String {
+pub(crate) fn timers_as_option(timers: &Options) -> String {
     timers.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(";")
 }
 
 /// Whether the group puts out members that are late (`evs.auto_evict`). With shorter timers it would judge them more
 /// harshly, so these are left alone.
-pub fn evicts(options: &Options) -> bool {
+pub(crate) fn evicts(options: &Options) -> bool {
     options.get("evs.auto_evict").is_some_and(|value| value != "0")
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// What the other nodes can hand over, from their caches and the rate at which these fill.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Window {
+pub(crate) struct Window {
     /// `gcache.size` of the node that keeps least, in bytes.
     pub cache_bytes: u64,
     /// How fast write sets fill it: bytes a second.
@@ -31,12 +31,12 @@ const USABLE: f64 = 0.75;
 
 impl Window {
     /// How long a node can be away, in seconds; `None` when nothing is written.
-    pub fn seconds(&self) -> Option<f64> {
+    pub(crate) fn seconds(&self) -> Option<f64> {
         (self.write_rate > 0.0).then(|| self.cache_bytes as f64 * USABLE / self.write_rate)
     }
 
     /// Whether the node's absence fits into the window.
-    pub fn forecast(&self) -> TransferForecast {
+    pub(crate) fn forecast(&self) -> TransferForecast {
         match self.seconds() {
             Some(seconds) if seconds < self.away_seconds => TransferForecast::Full,
             _ => TransferForecast::Incremental,

@@ -57,7 +57,7 @@ impl ObjectKind {
     }
 
     /// The kind of a routine, by its `ROUTINE_TYPE`.
-    pub fn of_routine(written: &str) -> Self {
+    pub(crate) fn of_routine(written: &str) -> Self {
         let others = [Self::Function, Self::Package, Self::PackageBody];
         others.into_iter().find(|kind| kind.sql() == written).unwrap_or(Self::Procedure)
     }

@@ -12,5 +12,6 @@ mod table;
 
 pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
-pub use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, Scope};
-pub use table::is_sequence;
+pub use scope::Scope;
+pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES};
+pub(crate) use table::is_sequence;

@@ -4,11 +4,11 @@ use crate::sql::TableName;
 
 /// Databases of the server itself: looked at only when asked for, or never, because they are views of the running
 /// server and not stored anywhere.
-pub const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
+pub(crate) const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
 
 /// What the names of the scratch databases begin with in which a plan tries its statements. Each is on one node only, for a
 /// moment.
-pub const SCRATCH_PREFIX: &str = "galera_schema_twin_";
+pub(crate) const SCRATCH_PREFIX: &str = "galera_schema_twin_";
 
 /// Which objects are looked at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Scope {
 
 impl Scope {
     /// These tables and nothing else.
-    pub fn of_tables(tables: Vec<TableName>) -> Self {
+    pub(crate) fn of_tables(tables: Vec<TableName>) -> Self {
         Self { tables, ..Self::default() }
     }
 
@@ -38,7 +38,7 @@ impl Scope {
     }
 
     /// Whether objects of this database are looked at.
-    pub fn has_database(&self, database: &str) -> bool {
+    pub(crate) fn has_database(&self, database: &str) -> bool {
         let virtual_one = ["information_schema", "performance_schema"].contains(&database.to_lowercase().as_str());
         let system = SYSTEM_DATABASES.contains(&database.to_lowercase().as_str());
         let wanted = if self.databases.is_empty() {
@@ -52,7 +52,7 @@ impl Scope {
     }
 
     /// Whether this object of a database is looked at; the database is.
-    pub fn has_object(&self, database: &str, name: &str) -> bool {
+    pub(crate) fn has_object(&self, database: &str, name: &str) -> bool {
         let full = format!("{database}.{name}");
         !self.exclude.iter().any(|pattern| matches(pattern, &full))
     }

@@ -10,7 +10,7 @@ pub(super) fn without_counter(sql: &str) -> String {
 }
 
 /// Whether the text is that of a sequence.
-pub fn is_sequence(sql: &str) -> bool {
+pub(crate) fn is_sequence(sql: &str) -> bool {
     option(sql, " SEQUENCE=").is_some()
 }
 

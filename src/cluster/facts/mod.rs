@@ -21,12 +21,12 @@ pub async fn observe_all(connector: &Connector, sample: Duration) -> Vec<NodeObs
 }
 
 /// Looks at the status and the settings of all nodes, and at nothing else, in the nodes' order. There are no rates.
-pub async fn glance_all(connector: &Connector) -> Vec<NodeObservation> {
+pub(crate) async fn glance_all(connector: &Connector) -> Vec<NodeObservation> {
     connector.on_every_node(async |node| glance(connector, node).await).await
 }
 
 /// Looks at the status and the settings of one node.
-pub async fn glance(connector: &Connector, node: &Node) -> NodeObservation {
+pub(crate) async fn glance(connector: &Connector, node: &Node) -> NodeObservation {
     observation(node, connector.look(node, node::glance).await)
 }
 
@@ -40,7 +40,7 @@ fn observation(node: &Node, facts: Result<NodeFacts, ClusterError>) -> NodeObser
 
 /// Measures the rates and the receive queues again, over `sample`; `nodes` are those of [`observe_all`]. A node that does not
 /// answer any more is unseen from then on.
-pub async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
+pub(crate) async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
     let watched = connector.look_at_all(async |session| node::watch(session, sample).await).await;
     for (node, watched) in nodes.iter_mut().zip(watched) {
         match (watched, &mut node.facts) {
@@ -55,7 +55,7 @@ pub async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sam
 ///
 /// # Errors
 /// When the node cannot be asked.
-pub async fn signs_of_locks(session: &mut Session) -> Result<Signs, ClusterError> {
+pub(crate) async fn signs_of_locks(session: &mut Session) -> Result<Signs, ClusterError> {
     at_work::signs(session).await
 }
 

@@ -13,7 +13,7 @@ impl Journal {
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub async fn begin_inner(&mut self, token: u64, run: &str, new: &NewRun) -> Result<(), WriteError> {
+    pub(crate) async fn begin_inner(&mut self, token: u64, run: &str, new: &NewRun) -> Result<(), WriteError> {
         let sql = format!(
             "INSERT IGNORE INTO {db}.run (id, kind, state, title, plan, holder, token, started) SELECT {run}, {}, 'running', {}, {}, \
              {}, {token}, UTC_TIMESTAMP(6) FROM {db}.lease WHERE name = 'cluster' AND token = {token}; UPDATE {db}.lease SET run = \
@@ -32,7 +32,7 @@ impl Journal {
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub async fn finish_inner(
+    pub(crate) async fn finish_inner(
         &mut self,
         token: u64,
         (run, around): (&str, &str),
@@ -55,7 +55,7 @@ impl Journal {
     ///
     /// # Errors
     /// When no node can be asked.
-    pub async fn inner_runs(&mut self, around: &str) -> Result<Vec<RunRow>, ClusterError> {
+    pub(crate) async fn inner_runs(&mut self, around: &str) -> Result<Vec<RunRow>, ClusterError> {
         let filter = format!("AND JSON_VALUE(plan, '$.{WITHIN}') = {}", quote_text(around));
         let mut runs = self.runs(u32::MAX, &filter, None).await?;
         runs.reverse();
@@ -72,4 +72,4 @@ impl Journal {
 }
 
 /// The member of a plan that names the run around it.
-pub const WITHIN: &str = "within";
+pub(crate) const WITHIN: &str = "within";

@@ -159,12 +159,12 @@ pub enum PartitionOp {
 
 impl PartitionOp {
     /// Whether the rows of the other table that it names are read, to see that they belong into the partition.
-    pub fn reads_the_other(&self) -> bool {
+    pub(crate) fn reads_the_other(&self) -> bool {
         matches!(self, Self::Exchange { validation: true, .. } | Self::ConvertFromTable { validation: true, .. })
     }
 
     /// The table besides its own that it works on.
-    pub fn other_table(&self) -> Option<&ObjectName> {
+    pub(crate) fn other_table(&self) -> Option<&ObjectName> {
         match self {
             Self::Exchange { table, .. }
             | Self::ConvertToTable { table, .. }
@@ -347,7 +347,7 @@ pub enum Operation {
 
 impl Operation {
     /// The column that MODIFY or CHANGE redefines: its name before, and the new definition.
-    pub fn redefined(&self) -> Option<(&Ident, &ColumnDef)> {
+    pub(crate) fn redefined(&self) -> Option<(&Ident, &ColumnDef)> {
         match self {
             Self::ModifyColumn { column, .. } => Some((&column.name, column)),
             Self::ChangeColumn { old, column, .. } => Some((old, column)),

@@ -95,29 +95,29 @@ const CLOCKS: &[&str] = &[
 ];
 
 /// Whether the value of a function, its name in lower case, differs from call to call, from node to node or from session to session.
-pub fn is_volatile(name: &str) -> bool {
+pub(crate) fn is_volatile(name: &str) -> bool {
     VOLATILE.binary_search(&name).is_ok()
 }
 
 /// Whether a function, its name in lower case, reads the clock.
-pub fn is_clock(name: &str) -> bool {
+pub(crate) fn is_clock(name: &str) -> bool {
     CLOCKS.binary_search(&name).is_ok()
 }
 
 impl ExprFacts {
     /// Whether two evaluations on the same row may differ: the clock, a random number, the session, a sequence.
     /// A stored function is not known here; ask [`ExprFacts::functions`] for it.
-    pub fn is_volatile(&self) -> bool {
+    pub(crate) fn is_volatile(&self) -> bool {
         self.variables || self.subquery || self.volatile_functions().next().is_some()
     }
 
     /// Whether nothing but the clock makes it volatile.
-    pub fn is_moment(&self) -> bool {
+    pub(crate) fn is_moment(&self) -> bool {
         !self.variables && !self.subquery && self.volatile_functions().all(is_clock)
     }
 
     /// The functions that make it volatile, in lower case.
-    pub fn volatile_functions(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn volatile_functions(&self) -> impl Iterator<Item = &str> {
         self.functions.iter().map(String::as_str).filter(|name| is_volatile(name))
     }
 }

@@ -86,7 +86,7 @@ pub struct KeyDef {
 
 impl KeyDef {
     /// The name that was written: the key's own, else the constraint's.
-    pub fn written_name(&self) -> Option<&Ident> {
+    pub(crate) fn written_name(&self) -> Option<&Ident> {
         self.name.as_ref().or(self.constraint.as_ref())
     }
 
@@ -148,7 +148,7 @@ pub struct ForeignKeyDef {
 
 impl ForeignKeyDef {
     /// The name that was written: the constraint's, else the index's.
-    pub fn written_name(&self) -> Option<&Ident> {
+    pub(crate) fn written_name(&self) -> Option<&Ident> {
         self.constraint.as_ref().or(self.index_name.as_ref())
     }
 }

@@ -158,7 +158,7 @@ kinds! {
 
 impl Kind {
     /// Whether a statement makes or removes a trigger.
-    pub const fn is_of_trigger(self) -> bool {
+    pub(crate) const fn is_of_trigger(self) -> bool {
         matches!(self, Self::CreateTrigger | Self::DropTrigger)
     }
 }

@@ -21,7 +21,8 @@ pub use column::{ColumnDef, ColumnKey, ColumnPosition, DefaultValue, Generated, 
 pub use create::{
     CreateIndex, CreateSource, CreateTable, CreateView, DatabaseDef, DropIndex, DropObjects, SequenceDef,
 };
-pub use expr::{Expr, ExprFacts, is_clock, is_volatile};
+pub use expr::{Expr, ExprFacts};
+pub(crate) use expr::{is_clock, is_volatile};
 pub use json::ClauseSummary;
 pub use key::{CheckDef, ForeignKeyDef, IndexType, KeyDef, KeyOption, KeyPart, KeyType, References, ReferentialAction};
 pub use kind::{Class, Kind};
@@ -57,7 +58,7 @@ impl ObjectName {
     }
 
     /// The database's name, with `default` where none was written.
-    pub fn database_or<'a>(&'a self, default: Option<&'a str>) -> Option<&'a str> {
+    pub(crate) fn database_or<'a>(&'a self, default: Option<&'a str>) -> Option<&'a str> {
         self.database.as_ref().map(|database| database.value.as_str()).or(default)
     }
 

@@ -42,7 +42,7 @@ pub(super) fn place(alter: &AlterTable, append: Append) -> Place {
 }
 
 /// The statement with this ALGORITHM and this LOCK; `None` where it takes none, or says one itself.
-pub fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lock: Lock) -> Option<String> {
+pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lock: Lock) -> Option<String> {
     let statement = crate::ddl::parse(text, dialect);
     let place = match &statement.body {
         Body::AlterTable(alter) => {

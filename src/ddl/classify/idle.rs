@@ -9,7 +9,7 @@ use crate::sql::ServerVersion;
 
 /// Says so of WAIT, ONLINE and DESC where they do nothing, and of a format that the table has. `before` is the table, where it
 /// is known.
-pub fn without_effect(statement: &Statement, before: Option<&Table>, profile: &ServerProfile) -> Vec<Reason> {
+pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, profile: &ServerProfile) -> Vec<Reason> {
     let mut reasons = Vec::new();
     if let (Body::AlterTable(alter), Some(table)) = (&statement.body, before)
         && alter.operations().any(
@@ -56,7 +56,7 @@ pub fn without_effect(statement: &Statement, before: Option<&Table>, profile: &S
 }
 
 /// The code of the reason that a table has the format that a statement names.
-pub const FORMAT_AS_BEFORE: &str = "format-as-before";
+pub(crate) const FORMAT_AS_BEFORE: &str = "format-as-before";
 
 /// Since then keys descend (MDEV-13756).
 const DESCENDING: ServerVersion = ServerVersion::new(10, 8, 1);

@@ -12,9 +12,9 @@ mod partition;
 mod tests;
 pub(crate) mod types;
 
-pub use execute::in_this_way;
+pub(crate) use execute::in_this_way;
 pub(crate) use gather::plain_text;
-pub use idle::{FORMAT_AS_BEFORE, without_effect};
+pub(crate) use idle::{FORMAT_AS_BEFORE, without_effect};
 pub use judge::{Judgement, judge};
 pub use moves::Moves;
 pub(crate) use types::{TypeChange, compare};

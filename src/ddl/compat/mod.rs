@@ -22,7 +22,8 @@ mod tests;
 mod witness;
 
 pub use back::{WayBack, way_back};
-pub use guard::{Fault, Guard, Piece, preparation};
+pub(crate) use guard::preparation;
+pub use guard::{Fault, Guard, Piece};
 pub use preparation::Preparation;
 pub use repair::repair_table;
 pub use witness::{KeyGuard, ParentGuard};

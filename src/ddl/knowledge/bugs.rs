@@ -18,7 +18,7 @@ pub struct Bug {
 impl Bug {
     /// Whether a server of this version has it. A version without its last number stands for all releases of its series,
     /// and has what all of them have.
-    pub fn is_in(&self, version: ServerVersion) -> bool {
+    pub(crate) fn is_in(&self, version: ServerVersion) -> bool {
         let of_series = |other: &ServerVersion| other.series() == version.series();
         if version.is_series() && self.fixed_in.iter().any(of_series) {
             return false;
@@ -38,7 +38,7 @@ const fn bug(id: &'static str, text: &'static str, fixed_in: &'static [ServerVer
 
 /// The table: every fault that this program knows, for schema changes and upgrades alike. Source of each row: the release
 /// notes of the versions named, and the issue.
-pub const BUGS: &[Bug] = &[
+pub(crate) const BUGS: &[Bug] = &[
     bug(
         "MDEV-21189",
         "DROP PARTITION in RSU with sql_log_bin=0 hangs the node.",
@@ -172,12 +172,12 @@ pub const BUGS: &[Bug] = &[
 ];
 
 /// The fault of that number.
-pub fn bug_of(id: &str) -> Option<&'static Bug> {
+pub(crate) fn bug_of(id: &str) -> Option<&'static Bug> {
     BUGS.iter().find(|bug| bug.id == id)
 }
 
 /// The faults that a server of this version has.
-pub fn known_bugs(version: ServerVersion) -> impl Iterator<Item = &'static Bug> {
+pub(crate) fn known_bugs(version: ServerVersion) -> impl Iterator<Item = &'static Bug> {
     BUGS.iter().filter(move |bug| bug.is_in(version))
 }
 

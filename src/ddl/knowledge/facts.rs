@@ -299,7 +299,7 @@ impl Known {
     }
 
     /// The fact holds if `condition` does.
-    pub const fn insert_if(&mut self, condition: bool, fact: Fact) {
+    pub(crate) const fn insert_if(&mut self, condition: bool, fact: Fact) {
         if condition {
             self.insert(fact);
         }
@@ -316,14 +316,14 @@ impl Known {
     }
 
     /// Whether it holds, or may.
-    pub const fn possible(self, fact: Fact) -> bool {
+    pub(crate) const fn possible(self, fact: Fact) -> bool {
         self.possible.contains(fact)
     }
 }
 
 impl Known {
     /// Nothing is known, so everything is possible.
-    pub const fn everything_possible() -> Self {
+    pub(crate) const fn everything_possible() -> Self {
         Self { holds: FactSet(0), possible: FactSet(u128::MAX) }
     }
 
@@ -334,12 +334,12 @@ impl Known {
     }
 
     /// What is not known to hold does not.
-    pub const fn trust(&mut self) {
+    pub(crate) const fn trust(&mut self) {
         self.possible = self.holds;
     }
 
     /// Everything that is not known to hold becomes possible.
-    pub const fn doubt_the_rest(&mut self) {
+    pub(crate) const fn doubt_the_rest(&mut self) {
         self.possible = FactSet(u128::MAX);
     }
 }

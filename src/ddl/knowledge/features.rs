@@ -25,7 +25,7 @@ pub struct Feature {
 }
 
 /// What a statement uses that not every server has. `text` is what it was parsed from.
-pub fn features(statement: &Statement, text: &str, dialect: Dialect) -> Vec<Feature> {
+pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> Vec<Feature> {
     let mut seen = Vec::new();
     let mut add = |span: Span, name: &str, since: Option<ServerVersion>| {
         seen.push(Feature { span, name: name.to_owned(), since, instead: None });

@@ -384,7 +384,7 @@ const ONE_VALUE: &[&str] = &[
 ];
 
 /// Whether a built-in function, named in lower case, gives all rows of one statement the same value.
-pub fn gives_one_value(function: &str) -> bool {
+pub(crate) fn gives_one_value(function: &str) -> bool {
     ONE_VALUE.binary_search(&function).is_ok()
 }
 

@@ -8,12 +8,15 @@ mod functions;
 mod rules;
 mod words;
 
-pub use bugs::{BUGS, Bug, bug_of, known_bugs};
+pub use bugs::Bug;
+pub(crate) use bugs::{bug_of, known_bugs};
 pub use facts::{Fact, FactSet, Known};
-pub use features::{Feature, features};
-pub use functions::gives_one_value;
-pub use rules::{Asks, INSTANT_BLOCKERS, LOCKS, RULES, Rule, Versions};
-pub use words::reserved_since;
+pub use features::Feature;
+pub(crate) use features::features;
+pub(crate) use functions::gives_one_value;
+pub use rules::{Asks, RULES, Rule, Versions};
+pub(crate) use rules::{INSTANT_BLOCKERS, LOCKS};
+pub(crate) use words::reserved_since;
 
 use crate::sql::ServerVersion;
 

@@ -100,7 +100,7 @@ impl<T: Copy> Rule<T> {
     }
 
     /// Whether the rule may hold on `version`, because something is not known.
-    pub fn possible(&self, known: Known, version: ServerVersion) -> bool {
+    pub(crate) fn possible(&self, known: Known, version: ServerVersion) -> bool {
         self.applies(known.possible, known.holds, version)
     }
 
@@ -769,7 +769,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
 ];
 
 /// Why columns of an InnoDB table cannot be added, dropped or moved, or NOT NULL dropped, as metadata.
-pub const INSTANT_BLOCKERS: &[Rule<()>] = &[
+pub(crate) const INSTANT_BLOCKERS: &[Rule<()>] = &[
     rule(
         "instant-fulltext",
         &[Fulltext, ChangesStoredColumns],
@@ -915,7 +915,7 @@ const SHARED_REBUILD: Asks = Asks { when: &[Inplace], lock: Lock::Shared };
 const SHARED_COPY: Asks = Asks { when: &[Rows], lock: Lock::Shared };
 
 /// The weakest LOCK that is accepted; LOCK=NONE where no row applies.
-pub const LOCKS: &[Rule<Asks>] = &[
+pub(crate) const LOCKS: &[Rule<Asks>] = &[
     rule(
         "lock-rename",
         &[OnlyRenameOrKeys],

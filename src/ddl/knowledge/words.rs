@@ -44,7 +44,7 @@ const SINCE: &[(&str, ServerVersion)] = &[
 ];
 
 /// Since when a word cannot name a column or a table without quotes; `None` for words that can.
-pub fn reserved_since(word: &str) -> Option<ServerVersion> {
+pub(crate) fn reserved_since(word: &str) -> Option<ServerVersion> {
     let word = word.to_ascii_lowercase();
     match SINCE.iter().find(|(other, _)| *other == word) {
         Some((_, since)) => Some(*since),

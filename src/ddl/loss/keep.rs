@@ -13,7 +13,7 @@ impl Loss {
 
     /// Looks at a statement after the one that drops a column. Where it adds the column again, the loss says so, and which
     /// statement would keep the values. `text` is what `later` was parsed from, `database` the default database there.
-    pub fn look_at(&mut self, later: &Statement, text: &str, database: Option<&str>) {
+    pub(crate) fn look_at(&mut self, later: &Statement, text: &str, database: Option<&str>) {
         let (Body::AlterTable(alter), Lost::Column { column, then }) = (&later.body, &mut self.lost) else { return };
         let same_table = self.table.as_ref().is_some_and(|table| *table == alter.table.name.value)
             && self.database.as_deref().or(database) == alter.table.database_or(database);

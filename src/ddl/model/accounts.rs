@@ -52,7 +52,7 @@ pub(in crate::ddl) fn accounts(kind: Kind, text: &str, dialect: Dialect) -> Vec<
 
 impl Catalog {
     /// There are these accounts, by user and host, and no others. A role has no host.
-    pub fn know_accounts(&mut self, accounts: impl IntoIterator<Item = (String, String)>) {
+    pub(crate) fn know_accounts(&mut self, accounts: impl IntoIterator<Item = (String, String)>) {
         self.accounts = accounts.into_iter().map(|(user, host)| format!("{user}@{}", host.to_lowercase())).collect();
         self.all_accounts = true;
     }

@@ -119,7 +119,7 @@ impl Catalog {
     }
 
     /// Notes what a server was seen to leave after a statement: it counts for those that [`Self::run`] follows after it.
-    pub fn correct(&mut self, statement: &str, table: Table) {
+    pub(crate) fn correct(&mut self, statement: &str, table: Table) {
         self.left.entry(statement.to_owned()).or_default().push(table.into());
     }
 

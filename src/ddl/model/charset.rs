@@ -52,7 +52,7 @@ fn entry(charset: &str) -> Option<&'static (&'static str, &'static str, u64)> {
 }
 
 /// Bytes of the longest character of a character set; 4 where it is not known.
-pub fn bytes_per_character(charset: Option<&str>) -> u64 {
+pub(crate) fn bytes_per_character(charset: Option<&str>) -> u64 {
     charset.and_then(entry).map_or(4, |(_, _, bytes)| *bytes)
 }
 

@@ -99,7 +99,7 @@ pub struct Column {
 
 impl Column {
     /// Whether it is computed whenever it is read.
-    pub fn is_virtual(&self) -> bool {
+    pub(crate) fn is_virtual(&self) -> bool {
         self.generated.as_ref().is_some_and(|generated| generated.kind == GeneratedKind::Virtual)
     }
 }

@@ -183,7 +183,7 @@ impl Table {
     }
 
     /// The longest column of a key, in bytes.
-    pub fn longest_part(&self, key: &Key) -> Option<(u64, &Column)> {
+    pub(crate) fn longest_part(&self, key: &Key) -> Option<(u64, &Column)> {
         let bytes = |part: &KeyPart| {
             self.column_by_id(part.column).and_then(|column| Some((part_bytes(column, part)?, column)))
         };

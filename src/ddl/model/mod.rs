@@ -25,7 +25,7 @@ pub(super) use accounts::accounts;
 pub use apply::Applied;
 pub(in crate::ddl) use build::engine_name;
 pub use catalog::{Catalog, Database, Lookup, Object};
-pub use charset::bytes_per_character;
+pub(crate) use charset::bytes_per_character;
 pub(super) use charset::{is_charset, of_collation as charset_of};
 pub use column::{Column, ColumnDefault, ColumnId, Generated, Visibility};
 pub use columns::{ColumnIter, Columns};

@@ -26,12 +26,12 @@ impl Table {
     }
 
     /// Whether SHOW CREATE TABLE would print the same for both: everything but the identities that the model gives.
-    pub fn same_definition(&self, other: &Self) -> bool {
+    pub(crate) fn same_definition(&self, other: &Self) -> bool {
         self.renumbered() == other.renumbered()
     }
 
     /// Whether both are the same but for the words of their values and expressions, which a server prints in its own way.
-    pub fn same_outline(&self, other: &Self) -> bool {
+    pub(crate) fn same_outline(&self, other: &Self) -> bool {
         let (mut one, mut other) = (self.outline(), other.outline());
         if let (Some(one), Some(other)) = (&mut one.partitioning, &mut other.partitioning)
             && std::mem::discriminant(&one.method) == std::mem::discriminant(&other.method)

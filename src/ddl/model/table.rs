@@ -242,7 +242,7 @@ impl Table {
     }
 
     /// Where a column stands, from 0.
-    pub fn column_index(&self, id: ColumnId) -> Option<usize> {
+    pub(crate) fn column_index(&self, id: ColumnId) -> Option<usize> {
         self.columns.iter().position(|column| column.id == id)
     }
 
@@ -258,7 +258,7 @@ impl Table {
 
     /// What InnoDB clusters by: the primary key, else the first unique key whose columns are all NOT NULL and whole;
     /// `None` stands for its hidden row number.
-    pub fn clustered_key(&self) -> Option<&Key> {
+    pub(crate) fn clustered_key(&self) -> Option<&Key> {
         self.primary_key().or_else(|| {
             self.keys.iter().find(|key| {
                 key.kind == KeyKind::Unique
@@ -272,7 +272,7 @@ impl Table {
 
     /// Unique keys over whole columns, all of them among `columns`: rows that agree in `columns` would agree in such a
     /// key, so it already forbids them. Rows with a NULL among `columns` never agree.
-    pub fn unique_keys_within(&self, columns: &[ColumnId]) -> impl Iterator<Item = &Key> {
+    pub(crate) fn unique_keys_within(&self, columns: &[ColumnId]) -> impl Iterator<Item = &Key> {
         self.keys.iter().filter(|key| {
             matches!(key.kind, KeyKind::Primary | KeyKind::Unique)
                 && key.without_overlaps.is_none()
@@ -281,12 +281,12 @@ impl Table {
     }
 
     /// Whether the table is what stands here, and nothing else.
-    pub fn is_sure(&self) -> bool {
+    pub(crate) fn is_sure(&self) -> bool {
         !self.incomplete && !self.supposed
     }
 
     /// Whether the engine is InnoDB.
-    pub fn is_innodb(&self) -> bool {
+    pub(crate) fn is_innodb(&self) -> bool {
         self.options.engine.eq_ignore_ascii_case("innodb")
     }
 
@@ -298,7 +298,7 @@ impl Table {
     }
 
     /// Whether the table has this ROW_FORMAT or KEY_BLOCK_SIZE. A server rebuilds the table also then.
-    pub fn has_format(&self, option: &TableOption, settings: &Settings) -> bool {
+    pub(crate) fn has_format(&self, option: &TableOption, settings: &Settings) -> bool {
         match option.name.as_str() {
             "row_format" => self.row_format(settings).eq_ignore_ascii_case(&option.value),
             "key_block_size" => self.options.key_block_size.is_some_and(|size| size.to_string() == option.value),
@@ -327,7 +327,7 @@ impl Table {
     }
 
     /// A foreign key by name, compared without case.
-    pub fn foreign_key(&self, name: &str) -> Option<&ForeignKey> {
+    pub(crate) fn foreign_key(&self, name: &str) -> Option<&ForeignKey> {
         self.foreign_keys.iter().find(|key| same_name(&key.name, name))
     }
 }

@@ -54,32 +54,32 @@ pub enum BaseType {
 
 impl BaseType {
     /// TINYINT to BIGINT.
-    pub const fn is_integer(&self) -> bool {
+    pub(crate) const fn is_integer(&self) -> bool {
         matches!(self, Self::TinyInt | Self::SmallInt | Self::MediumInt | Self::Int | Self::BigInt)
     }
 
     /// Any number, YEAR and BIT left out.
-    pub const fn is_numeric(&self) -> bool {
+    pub(crate) const fn is_numeric(&self) -> bool {
         self.is_integer() || matches!(self, Self::Decimal | Self::Float | Self::Double)
     }
 
     /// TINYTEXT to LONGTEXT.
-    pub const fn is_text(&self) -> bool {
+    pub(crate) const fn is_text(&self) -> bool {
         matches!(self, Self::TinyText | Self::Text | Self::MediumText | Self::LongText)
     }
 
     /// TINYBLOB to LONGBLOB.
-    pub const fn is_blob(&self) -> bool {
+    pub(crate) const fn is_blob(&self) -> bool {
         matches!(self, Self::TinyBlob | Self::Blob | Self::MediumBlob | Self::LongBlob)
     }
 
     /// Whether values have a character set: CHAR, VARCHAR, the TEXTs, ENUM and SET.
-    pub const fn has_charset(&self) -> bool {
+    pub(crate) const fn has_charset(&self) -> bool {
         self.is_text() || matches!(self, Self::Char | Self::VarChar | Self::Enum | Self::Set)
     }
 
     /// GEOMETRY and its kinds.
-    pub const fn is_geometry(&self) -> bool {
+    pub(crate) const fn is_geometry(&self) -> bool {
         matches!(
             self,
             Self::Geometry

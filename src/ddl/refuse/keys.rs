@@ -61,7 +61,7 @@ pub(super) fn of_alter(
 }
 
 /// A column leaves a primary or unique key only together with all others: fewer columns would mean something else.
-pub fn broken_keys(before: &Table, after: &Table, operations: &[&Operation]) -> Vec<Refusal> {
+pub(crate) fn broken_keys(before: &Table, after: &Table, operations: &[&Operation]) -> Vec<Refusal> {
     use crate::ddl::model::KeyKind::{Primary, Unique};
     let mut found = Vec::new();
     for operation in operations {

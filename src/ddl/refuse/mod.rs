@@ -19,8 +19,8 @@ mod table;
 mod triggers;
 mod values;
 
-pub use keys::broken_keys;
-pub use sequences::shared_cache;
+pub(crate) use keys::broken_keys;
+pub(crate) use sequences::shared_cache;
 
 use super::ast::{Body, ColumnDef, Ident, ObjectName, Operation, Statement, TableOption};
 use super::model::{Applied, Catalog, ColumnType, Lookup, Table, same_name};

@@ -18,7 +18,7 @@ const CHECKED: &[ServerVersion] = &[
 
 /// The option by which nodes would give out the same values; `None` where they do not. For ALTER SEQUENCE only what it
 /// names counts: the server looks at the defaults of all that it does not name, and not at the sequence (measured).
-pub fn shared_cache(sequence: &SequenceDef) -> Option<Option<Span>> {
+pub(crate) fn shared_cache(sequence: &SequenceDef) -> Option<Option<Span>> {
     let value = |name: &str| sequence.options.iter().rev().find(|option| option.name == name);
     let named_zero = |name: &str| value(name).is_some_and(|option| option.value == "0");
     let apart = named_zero("cache") || named_zero("increment");

@@ -95,7 +95,7 @@ pub struct Migration<'a> {
 ///
 /// # Errors
 /// When there is none (exit 4).
-pub async fn choose_node(connector: &Connector) -> Result<Node, Failure> {
+pub(crate) async fn choose_node(connector: &Connector) -> Result<Node, Failure> {
     let mut failure = Failure::unobservable("No node is in service for the command.");
     for node in connector.nodes() {
         if let Address::Unix(_) = node.address {

@@ -215,7 +215,7 @@ pub fn nothing_to_do(texts: &[Text], way: Direction, left_out: usize) -> Failure
 /// # Errors
 /// The plan was edited, or is stale: something that it rests on has changed, or it would do something else today (exit 3;
 /// the hints say what), or too little can be seen (exit 4).
-pub async fn recheck(
+pub(crate) async fn recheck(
     connector: &Connector,
     settings: &Settings,
     saved: Plan,

@@ -110,7 +110,7 @@ impl<'a> Upgrader<'a> {
     ///
     /// # Errors
     /// When the journal cannot be read.
-    pub async fn open_run(&self) -> Result<Option<OpenRun>, ClusterError> {
+    pub(crate) async fn open_run(&self) -> Result<Option<OpenRun>, ClusterError> {
         open_run(&self.connector, self.settings).await
     }
 

@@ -49,6 +49,6 @@ fn is_behind(facts: &NodeFacts) -> bool {
 
 /// Whether the check would fail on these facts. In a short sample one pause of some milliseconds is enough for that, so
 /// they are to be taken again over a longer one before anybody is refused.
-pub fn is_strained(nodes: &[NodeObservation]) -> bool {
+pub(crate) fn is_strained(nodes: &[NodeObservation]) -> bool {
     nodes.iter().filter_map(|node| node.facts.as_ref().ok()).any(|facts| is_paused(facts) || is_behind(facts))
 }

@@ -28,7 +28,7 @@ mod settings;
 mod synced;
 mod versions;
 
-pub use flow_control::is_strained;
+pub(crate) use flow_control::is_strained;
 pub use naming::names;
 use serde::{Deserialize, Serialize};
 
@@ -269,13 +269,13 @@ pub fn faults(nodes: &[NodeObservation], apart: Option<&str>) -> Vec<Finding> {
 }
 
 /// What is wrong with one node as a member of its cluster.
-pub fn faults_of(node: &NodeObservation) -> Vec<Finding> {
+pub(crate) fn faults_of(node: &NodeObservation) -> Vec<Finding> {
     let checks = [reachable::CHECK, identity::CHECK, primary::CHECK, synced::CHECK, desync::CHECK];
     look_at(&checks, Nodes { all: std::slice::from_ref(node), apart: None })
 }
 
 /// The nodes on which DDL would be lost to the others, because GLOBAL `wsrep_OSU_method` is not TOI.
-pub fn lost_ddl(nodes: &[NodeObservation]) -> Vec<Finding> {
+pub(crate) fn lost_ddl(nodes: &[NodeObservation]) -> Vec<Finding> {
     look_at(&[osu_method::CHECK], Nodes { all: nodes, apart: None })
 }
 
@@ -292,12 +292,12 @@ fn look_at(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
 }
 
 /// What was seen, as one text.
-pub fn sentences(findings: &[Finding]) -> String {
+pub(crate) fn sentences(findings: &[Finding]) -> String {
     findings.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ")
 }
 
 /// Whether what a check found may come right by itself, so that a run that is under way waits for it.
-pub fn may_pass(finding: &Finding) -> bool {
+pub(crate) fn may_pass(finding: &Finding) -> bool {
     const PASSING: &[&str] = &[
         reachable::CHECK.name,
         primary::CHECK.name,

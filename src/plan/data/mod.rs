@@ -42,7 +42,7 @@ pub struct DataCheck {
 impl DataCheck {
     /// Whether the server does not fail on the rows that it asks for, but cuts or deletes them. The statement then says that
     /// it destroys data, and a person has to agree.
-    pub fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
+    pub(crate) fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
         let ignore = matches!(&statement.body, Body::AlterTable(alter) if alter.ignore);
         // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
@@ -361,7 +361,7 @@ impl Questions<'_> {
 
 /// Whether a unique key of `before` forbids every duplicate of a new key of `after`: values that are converted between the two
 /// do not count.
-pub fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) -> bool {
+pub(crate) fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) -> bool {
     let unchanged = |id: ColumnId| {
         let types = before.column_by_id(id).zip(after.column_by_id(id));
         types.is_some_and(|(old, new)| old.data_type == new.data_type)

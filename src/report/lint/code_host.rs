@@ -35,7 +35,7 @@ pub fn github(files: &[LintedFile]) -> String {
 }
 
 /// The Markdown for a job's summary page.
-pub fn github_summary(files: &[LintedFile]) -> String {
+pub(crate) fn github_summary(files: &[LintedFile]) -> String {
     let mut out = format!("### schema lint\n\n{}\n", tally(files));
     let all = placed_worst_first(files);
     if all.is_empty() {

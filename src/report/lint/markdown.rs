@@ -12,7 +12,7 @@ const SCREEN: usize = 40;
 const LONGEST: usize = 10;
 
 /// The worst findings as a list, and how many more there are.
-pub fn markdown(files: &[LintedFile]) -> String {
+pub(crate) fn markdown(files: &[LintedFile]) -> String {
     let mut out = format!("### schema lint\n\n{}\n", tally(files));
     let all = placed_worst_first(files);
     let mut lines = 0;

@@ -14,11 +14,12 @@ use std::collections::BTreeMap;
 use crate::lint::{Finding, LintedFile, Severity, fingerprints};
 use crate::sql::{LineIndex, Position};
 
-pub use code_host::{github, github_summary, gitlab};
+pub(crate) use code_host::github_summary;
+pub use code_host::{github, gitlab};
 pub use human::human;
 pub use json::json;
 pub use junit::junit;
-pub use markdown::markdown;
+pub(crate) use markdown::markdown;
 pub use sarif::sarif;
 
 /// The findings of a run and how many of each severity there are.

@@ -127,7 +127,7 @@ pub(super) fn since(time: f64) -> String {
 }
 
 /// What the steps in the journal say about the nodes, for a run that kept no record: each with its time and its body.
-pub fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: &[String]) -> Vec<Note> {
+pub(crate) fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: &[String]) -> Vec<Note> {
     let mut notes: Vec<Note> = Vec::new();
     let mut at_last = vec![Stage::Serving; nodes.len()];
     for (at, step, body) in steps {

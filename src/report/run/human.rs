@@ -118,7 +118,7 @@ fn one_line(sql: &str) -> String {
 }
 
 /// Whether an event is still worth reading when the run is over.
-pub fn matters(event: &Event) -> bool {
+pub(crate) fn matters(event: &Event) -> bool {
     matches!(
         event,
         Event::RunStarted { .. }
@@ -134,7 +134,7 @@ pub fn matters(event: &Event) -> bool {
 }
 
 /// How it ended, in a sentence. `left`: something is not as it was found.
-pub fn headline(outcome: Outcome, left: bool) -> &'static str {
+pub(crate) fn headline(outcome: Outcome, left: bool) -> &'static str {
     match outcome {
         Outcome::Done => "Done: every node holds the new schema, is in rotation and Synced.",
         Outcome::RolledBack if left => "Ended: what can be undone is undone. Every node is in rotation and Synced.",
@@ -148,7 +148,7 @@ pub fn headline(outcome: Outcome, left: bool) -> &'static str {
 }
 
 /// The next command, and what it does.
-pub fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)> {
+pub(crate) fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)> {
     match outcome {
         Outcome::Resumable => Some(("schema resume", "finishes it; `schema abort` ends it as safely as possible")),
         Outcome::Unknown => Some(("schema verify", "shows what differs; then `schema resume` or `schema abort`")),

@@ -3,7 +3,7 @@
 use crate::report::{Style, printable};
 
 /// The run, and a line for each statement that will be sent.
-pub fn remaining(run: &str, back: bool, statements: &[String], style: Style) -> String {
+pub(crate) fn remaining(run: &str, back: bool, statements: &[String], style: Style) -> String {
     let head = match (statements.is_empty(), back) {
         (true, _) => "has no statement left to send. What it has changed on nodes and balancers is put back.",
         (false, false) => "stopped half-way. These statements remain:",

@@ -98,7 +98,7 @@ pub struct Board {
 
 impl Board {
     /// Gives a leg of today the times that it had here, if it is over.
-    pub fn has_ended(&self, leg: &mut Leg) -> bool {
+    pub(crate) fn has_ended(&self, leg: &mut Leg) -> bool {
         let same = self.legs.iter().find(|old| old.pass == leg.pass && old.node == leg.node && old.ended.is_some());
         same.inspect(|old| (leg.began, leg.ended) = (old.began, old.ended)).is_some()
     }
@@ -329,7 +329,7 @@ impl Board {
     }
 
     /// The next part that concerns all nodes begins.
-    pub fn leg_begins(&mut self, at: f64) {
+    pub(crate) fn leg_begins(&mut self, at: f64) {
         if let Some(leg) = self.legs.iter_mut().find(|leg| leg.ended.is_none() && leg.node.is_none()) {
             leg.began.get_or_insert(at);
         }

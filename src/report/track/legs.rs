@@ -33,7 +33,7 @@ impl Leg {
 }
 
 /// The legs of a plan. Empty when the plan does not know what something will take.
-pub fn legs(plan: &Plan) -> Vec<Leg> {
+pub(crate) fn legs(plan: &Plan) -> Vec<Leg> {
     let settle = plan.policy.settle.as_secs_f64();
     let nodes = plan.nodes.len().max(1) as f64;
     let mut legs = Vec::new();
@@ -63,7 +63,7 @@ pub fn legs(plan: &Plan) -> Vec<Leg> {
 }
 
 /// The legs of an upgrade: a turn for each node, and the watch over all of them. `away` is how long one is expected to be out.
-pub fn upgrade_legs(plan: &UpgradePlan, away: f64, settle: f64, watch: f64) -> Vec<Leg> {
+pub(crate) fn upgrade_legs(plan: &UpgradePlan, away: f64, settle: f64, watch: f64) -> Vec<Leg> {
     let leg = |turn: Turn| Leg { node: Some(turn.node), planned: away, settle, ..Leg::default() };
     let watch = (watch > 0.0).then(|| Leg { pass: 1, planned: watch, ..Leg::default() });
     plan.turns().into_iter().map(leg).chain(watch).collect()
