@@ -585,6 +585,22 @@ mod tests {
     }
 
     #[test]
+    fn a_table_that_an_earlier_piece_has_emptied_costs_nothing() {
+        let is_silent = |between: &str| {
+            let context = Context { among_others: true, ..Context::default() };
+            let mut history = History::new(&context);
+            let found =
+                ["DELETE FROM t", between, "CREATE INDEX a ON t (a)"].into_iter().enumerate().map(|(number, text)| {
+                    let path = format!("2019110000000800000{number}_a.up.sql");
+                    lint_in(&path, text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+                });
+            found.collect::<Vec<_>>()[2].is_empty()
+        };
+        assert!(is_silent("ALTER TABLE t ADD COLUMN a INT"));
+        assert!(!is_silent("INSERT INTO t SELECT * FROM u") && !is_silent("RENAME TABLE t TO old, u TO t"));
+    }
+
+    #[test]
     fn a_column_of_an_earlier_piece_is_unknown_to_the_application() {
         let files =
             ["ALTER TABLE t ADD COLUMN p INT NULL", "UPDATE t SET p = 1", "ALTER TABLE t MODIFY p INT NOT NULL"];

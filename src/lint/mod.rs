@@ -5,6 +5,7 @@
 
 mod across;
 mod ask;
+mod condition;
 mod context;
 mod cost;
 mod deeds;

@@ -15,6 +15,8 @@ pub(super) struct Piece {
     shares: String,
     /// The tables, in lower case, that they have made.
     pub(super) tables: HashSet<String>,
+    /// Those that they have emptied, and not written since.
+    pub(super) emptied: HashSet<String>,
     /// The columns that they have made and nothing has filled since, as [`Deeds::nulls`] names them.
     pub(super) nulls: HashSet<String>,
     /// Those that were filled since.
@@ -32,7 +34,14 @@ impl Piece {
 
     /// Follows a statement on the way up.
     pub(super) fn follow(&mut self, ast: &Statement) {
-        if ast.kind == Kind::CreateTable && !self.shares.is_empty() {
+        if self.shares.is_empty() {
+            return;
+        }
+        if matches!(ast.kind, Kind::RenameTable | Kind::CreateTable) || ast.touched().len() > 1 {
+            // Another table may have the name now.
+            ast.touched().iter().for_each(|name| _ = self.emptied.remove(&name.name.value.to_lowercase()));
+        }
+        if ast.kind == Kind::CreateTable {
             self.tables.extend(ast.objects.first().map(|name| name.name.value.to_lowercase()));
         }
     }
@@ -47,9 +56,16 @@ impl Piece {
         for unit in units.iter().filter(|unit| unit.direction == Direction::Up && unit.ast.kind.class() == Class::Dml) {
             // A procedure may write into any table.
             if unit.dml().is_none() {
-                return;
+                return self.emptied.clear();
             }
-            written.extend(unit.written().iter().map(|table| table.name.value.to_lowercase()));
+            for table in unit.written().iter().map(|table| table.name.value.to_lowercase()) {
+                if unit.deletes_all() {
+                    self.emptied.insert(table.clone());
+                } else {
+                    self.emptied.remove(&table);
+                }
+                written.insert(table);
+            }
         }
         let is_filled = |name: &String| name.split_once('.').is_some_and(|(table, _)| written.contains(table));
         let (filled, nulls): (HashSet<_>, HashSet<_>) = deeds.nulls().into_iter().partition(is_filled);

@@ -55,6 +55,8 @@ pub struct Script<'a> {
     deeds: Deeds,
     /// Tables, in lower case, that get no other rows from the files than those that they write out; of those that the file names.
     listed: HashSet<String>,
+    /// Tables, in lower case, that an earlier piece of the same migration has emptied.
+    emptied: HashSet<String>,
     places: Places,
     /// What the file does to rows, by tables in lower case, in the order of the statements.
     rows: OnceCell<HashMap<String, Vec<RowChange>>>,
@@ -93,6 +95,7 @@ impl<'a> Script<'a> {
         // Others may wait for their turn, so nothing is done in it that can be done before or after it.
         let (mut may_block_instant, mut is_first) = (true, true);
         let mut listed = listed::names(&statements);
+        let mut emptied = HashSet::default();
         let writes = |tag: &Range<usize>| migration.direction(tag.start) == Direction::Up;
         turn(&mut |history| {
             // A template's output is unknown.
@@ -102,6 +105,7 @@ impl<'a> Script<'a> {
             listed = history.listed.among(std::mem::take(&mut listed));
             is_first = history.is_empty();
             let mut course = Course::new(migration.path, context, history);
+            emptied.clone_from(&course.history.piece.emptied);
             parts = follow(migration, context, std::mem::take(&mut statements), &mut course);
             may_block_instant = course.history.may_block_instant(context);
         });
@@ -110,7 +114,21 @@ impl<'a> Script<'a> {
         let mut places = Places { own: numbers(false), inner: numbers(true) };
         places.inner.sort_by_key(|at| units[*at].offset);
         let (path, text, rows) = (migration.path, migration.text, OnceCell::new());
-        Self { path, text, migration, context, units, tables, deeds, listed, places, rows, may_block_instant, is_first }
+        Self {
+            path,
+            text,
+            migration,
+            context,
+            units,
+            tables,
+            deeds,
+            listed,
+            emptied,
+            places,
+            rows,
+            may_block_instant,
+            is_first,
+        }
     }
 
     /// The file's own statements, without those inside of them.
@@ -154,7 +172,9 @@ impl<'a> Script<'a> {
 
     /// Whether the table holds no rows but the file's own: the file has made it, or emptied it and not filled it since.
     pub fn is_empty(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
-        self.row_changes(unit, table).next_back().is_some_and(|change| change.empties) || self.is_new(unit, table)
+        let before = || unit.direction == Direction::Up && self.emptied.contains(&table.name.value.to_lowercase());
+        self.row_changes(unit, table).next_back().map_or_else(before, |change| change.empties)
+            || self.is_new(unit, table)
     }
 
     /// Whether all rows that the files put into the table are written out in them. A program may add others.
@@ -375,10 +395,6 @@ impl<'a> Script<'a> {
         let states = self.units[since..unit.moment.statement].iter().filter(|other| other.direction == unit.direction);
         let (Some(now), Some(after)) = (&unit.before, &unit.after) else {
             return match (clause.map(|clause| &clause.operation), &unit.ast.body) {
-                // For an unknown table, the foreign key's name is the only evidence.
-                (Some(Operation::AddForeignKey(key)), _) => key
-                    .written_name()
-                    .is_some_and(|name| states.chain([unit]).any(|other| drops_foreign_key(&other.ast, table, name))),
                 (Some(Operation::AddKey(key)), _) => self.was_unique(unit, table, key, since),
                 (None, Body::CreateIndex(create)) => self.was_unique(unit, table, &create.key, since),
                 _ => false,
@@ -548,15 +564,6 @@ fn had_parents(before: &Table, after: &Table, new: &ForeignKeyDef) -> bool {
             && old.parent_columns.len() == parents.len()
             && old.parent_columns.iter().zip(parents).all(|(old, new)| same_name(old, &new.value))
     })
-}
-
-/// Whether a statement drops the table's foreign key of that name.
-fn drops_foreign_key(statement: &Statement, table: &ObjectName, key: &Ident) -> bool {
-    let Body::AlterTable(alter) = &statement.body else { return false };
-    same_name(&alter.table.name.value, &table.name.value)
-        && alter.operations().any(
-            |operation| matches!(operation, Operation::DropForeignKey { name, .. } if same_name(&name.value, &key.value)),
-        )
 }
 
 /// Follows the statements of a file through its tables.

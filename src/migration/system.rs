@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use aho_corasick::AhoCorasick;
 
 /// Words by which files and folders are called after a system.
-const NAMES: &[(&str, &[&str])] = &[
+pub(super) const NAMES: &[(&str, &[&str])] = &[
     (OURS, &["mysql", "mariadb", "percona", "innodb"]),
     (
         "PostgreSQL",
@@ -32,7 +32,7 @@ const NAMES: &[(&str, &[&str])] = &[
 ];
 
 /// MariaDB, and what is written for MySQL.
-const OURS: &str = "";
+pub(super) const OURS: &str = "";
 
 /// Words that may stand beside the name of a system in the name of a folder or file.
 const PLAIN: &[&str] = &[
@@ -157,6 +157,9 @@ const OUR_SIGNS: &[&str] = &[
     "tinyint",
 ];
 
+/// Those of them that another system has too.
+const SHARED: &[(&str, &str)] = &[("SQL Server", "tinyint"), ("Hive", "tinyint")];
+
 /// Only this many bytes at the start of a text are read.
 const ENOUGH: usize = 64 * 1024;
 
@@ -210,9 +213,11 @@ impl Signs {
         };
         let begins = |sign: &&str| has(&sign) && text.lines().any(|line| line.trim_ascii_start().starts_with(sign));
         let never = NEVER_OURS.iter().find(|(_, signs)| signs.iter().any(|sign| has(&sign)));
+        let foreign = never.or_else(|| SIGNS.iter().find(foreign)).map(|(system, _)| *system);
+        let is_shared = |sign: &str| foreign.is_some_and(|system| SHARED.contains(&(system, sign)));
         Self {
-            foreign: never.or_else(|| SIGNS.iter().find(foreign)).map(|(system, _)| *system),
-            ours: never.is_none() && OUR_SIGNS.iter().any(|sign| has(&sign)),
+            foreign,
+            ours: never.is_none() && OUR_SIGNS.iter().any(|sign| has(&sign) && !is_shared(sign)),
             refused: IN_H2.iter().any(begins).then_some("H2"),
         }
     }
@@ -272,7 +277,9 @@ fn system(word: &str) -> Option<&'static str> {
 }
 
 fn folder(name: &str) -> Option<&'static str> {
-    called(name).or_else(|| if is_version(name) { None } else { ends(name).or_else(|| begins(name)) })
+    // `SqliteMigrations`
+    let glued = || system(name.strip_suffix("migrations")?);
+    called(name).or_else(glued).or_else(|| if is_version(name) { None } else { ends(name).or_else(|| begins(name)) })
 }
 
 /// After a version comes what the migration is about: `0012_import_from_sqlite`.
@@ -335,6 +342,7 @@ mod tests {
             ("V3__oracle_prices.sql", None),
             ("db/oracle-prices/1.sql", None),
             ("mysql/init.sql", None),
+            ("SqliteMigrations/Scripts/2024-01-01_a.sql", Some("SQLite")),
         ] {
             assert_eq!(named_for(path), system, "{path}");
         }
@@ -352,6 +360,8 @@ mod tests {
             ("CREATE TABLE t (id BIGSERIAL, at TIMESTAMPTZ) ENGINE=InnoDB", None),
             ("SET sql_mode=ORACLE; ALTER TABLE t ADD v VARCHAR2(20), ADD n NUMBER(10)", None),
             ("ALTER TABLE t ADD COLUMN a INT", None),
+            ("ALTER TABLE [dbo].[t] ADD [a] TINYINT", Some("SQL Server")),
+            ("INSERT INTO t SELECT ROW_NUMBER() OVER (), CAST(1 AS TINYINT) FROM DUAL", None),
         ] {
             assert_eq!(Signs::of(text).system(), system, "{text}");
         }

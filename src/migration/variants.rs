@@ -3,13 +3,12 @@
 
 use std::collections::HashSet;
 
-/// Words that name a system only where the same path is there with `mysql` or `mariadb` in their place, or with nothing.
+use super::system::{NAMES, OURS};
+
+/// Words that name a system only where the same path is there with `mysql` or `mariadb` in their place, or with nothing. So do all
+/// [`NAMES`] in the middle of a file's name.
 const BESIDE: &[(&str, &str)] = &[
-    ("oracle", "Oracle"),
-    ("ora", "Oracle"),
-    ("pg", "PostgreSQL"),
     ("og", "openGauss"),
-    ("opengauss", "openGauss"),
     ("ob", "OceanBase"),
     ("oceanbase", "OceanBase"),
     ("dm", "Dameng"),
@@ -24,6 +23,11 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
     let for_others: HashSet<&str> = all().filter_map(|name| name.for_others.as_deref()).collect();
     let patterns: HashSet<&str> = all().map(|name| name.pattern.as_str()).collect();
     let plain: HashSet<String> = paths.iter().map(|path| path.to_ascii_lowercase()).collect();
+    let others = NAMES.iter().filter(|(system, _)| *system != OURS);
+    let words = others.flat_map(|(system, words)| words.iter().map(move |word| (*word, *system)));
+    // Few of them stand in any path.
+    let all_paths = paths.join("/").to_ascii_lowercase();
+    let words: Vec<_> = words.chain(BESIDE.iter().copied()).filter(|(word, _)| all_paths.contains(word)).collect();
     let beside = |path: &str, (word, system): &(&str, &'static str)| {
         let (before, after) = part(path, word)?;
         let without = before.strip_suffix(['.', '-', '_']).map(|before| format!("{before}{after}"));
@@ -32,7 +36,7 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
     };
     // Where a word names a system in one file it does so in all: `oracle_patch_2.sql`, whose like MariaDB does not need.
     let known: HashSet<(String, &str)> =
-        plain.iter().flat_map(|path| BESIDE.iter().filter_map(|word| beside(path, word))).collect();
+        plain.iter().flat_map(|path| words.iter().filter_map(|word| beside(path, word))).collect();
     let system = |(path, name): (&&str, &Option<Named>)| {
         if let Some(name) = name {
             return (!name.mariadb && for_mariadb.contains(name.pattern.as_str())).then_some("MySQL");
@@ -43,7 +47,7 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
             known.contains(&(before.to_owned(), *system)).then_some(*system)
         };
         let other = for_others.contains(step(&path).as_str()).then_some("other systems");
-        other.or_else(|| BESIDE.iter().find_map(names))
+        other.or_else(|| words.iter().find_map(names))
     };
     paths.iter().zip(&named).map(system).collect()
 }
@@ -121,6 +125,7 @@ mod tests {
             assert_eq!(replaced(&paths)[0], system, "{path}");
         }
         assert_eq!(replaced(&["1.up.sql"]), [None]);
+        assert_eq!(replaced(&["App-Derby-CREATE.sql", "App-MySQL-CREATE.sql"]), [Some("H2"), None]);
         let patches = ["up/mysql_1.sql", "up/oracle_1.sql", "up/oracle_2.sql", "oracle_2.sql"];
         assert_eq!(replaced(&patches), [None, Some("Oracle"), Some("Oracle"), None]);
     }

@@ -10,7 +10,8 @@ use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
 use crate::lint::earlier::names_charset;
 use crate::lint::unit::{Unit, quoted};
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Wait};
+use crate::plan::Job;
 
 pub(in crate::lint) const RULE: Rule = Rule {
     id: "cluster-stall",
@@ -33,7 +34,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let table = unit.ast.objects.first().map(|table| unit.quoted(table)).unwrap_or_default();
         let Some(wait) = script.wait(unit) else {
             if may_take_long(script, unit) {
-                may_copy(unit, &table, sink);
+                may_copy(script, unit, &table, sink);
             } else {
                 copies_in_some_charsets(script, unit, &table, sink);
             }
@@ -165,8 +166,24 @@ fn in_vain(unit: &Unit<'_>) -> String {
 }
 
 /// MODIFY or CHANGE of columns whose old definitions are not known. The worst one decides.
-fn may_copy(unit: &Unit<'_>, table: &str, sink: &mut Sink) {
+fn may_copy(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     let Body::AlterTable(alter) = &unit.ast.body else { return };
+    let retyped = restated(unit, alter).find_map(|one| {
+        let old = script.required_type(unit, &one.old.value)?;
+        is_stored_differently(&old, &one.column.data_type.name).then_some((one, old))
+    });
+    if let Some(((one, old), wait)) = retyped.zip(Wait::of(&Job::usual(Algorithm::Copy), script.size(unit))) {
+        let why = format!("It runs where {} is of type {old}, which is stored differently.", quoted(one.old));
+        sink.report(
+            unit.range(one.clause.span),
+            format!("Every write of the cluster waits while {table} is copied row by row. {why} {wait}"),
+        )
+        .severity(wait.severity)
+        .waits(Some(wait))
+        .about(Problem::Stall)
+        .help(HELP);
+        return;
+    }
     let judged = restated(unit, alter).map(|one| (likely(one.old, one.column), one));
     let Some((severity, Restated { clause, old, column })) = judged.min_by_key(|(severity, _)| Reverse(*severity))
     else {
@@ -192,7 +209,25 @@ fn may_copy(unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     .help("`schema lint --schema DUMP` knows the old definition. With ALGORITHM=INSTANT the server refuses rather than copies.");
 }
 
-/// A change that is cheap in the character set that new tables have, where the files do not say that the table has it.
+/// Whether two types are different ones among those that no server turns into each other without a copy. `old` is named as in
+/// information_schema.
+fn is_stored_differently(old: &str, new: &TypeName) -> bool {
+    use TypeName as T;
+    const TYPES: &[(&str, TypeName)] = &[
+        ("tinyint", T::TinyInt),
+        ("smallint", T::SmallInt),
+        ("int", T::Int),
+        ("bigint", T::BigInt),
+        ("varchar", T::VarChar),
+        ("text", T::Text),
+        ("mediumtext", T::MediumText),
+        ("longtext", T::LongText),
+    ];
+    TYPES.iter().any(|(name, _)| *name == old) && TYPES.iter().any(|(name, known)| known == new && *name != old)
+}
+
+/// A change that is cheap in the character set that new tables have, where the files do not say that the table has it. Servers
+/// before 11.6 default to latin1, and copy the table for VARCHAR(255) to VARCHAR(1000).
 fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     /// Bytes of a character in latin1, utf8mb3 and utf8mb4.
     const USUAL: &[u64] = &[1, 3, 4];
@@ -209,7 +244,7 @@ fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, si
             column.name
         ),
     )
-    .severity(Severity::Info)
+    .severity(Severity::Warning)
     .about(Problem::Stall)
     .depends()
     .help("With ALGORITHM=INSTANT the server refuses rather than copies.");
@@ -325,6 +360,19 @@ mod tests {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, data BLOB NOT NULL)";
         known_finds(table, "ALTER TABLE t MODIFY data MEDIUMBLOB NOT NULL", "cluster-stall");
         known_ok(table, "ALTER TABLE t MODIFY data BLOB NOT NULL COMMENT 'x'");
+    }
+
+    #[test]
+    fn a_condition_may_name_the_old_type() {
+        for (condition, says) in [
+            ("EXISTS (SELECT 1 FROM c WHERE column_name = 'a' AND data_type = 'varchar')", "is copied"),
+            ("NOT EXISTS (SELECT 1 FROM c WHERE column_name = 'a' AND data_type = 'varchar')", "may be copied"),
+            ("EXISTS (SELECT 1 FROM c WHERE column_name = 'b' AND data_type = 'varchar')", "may be copied"),
+            ("EXISTS (SELECT 1 FROM c WHERE column_name = 'a' AND data_type = 'text')", "may be copied"),
+        ] {
+            let block = format!("BEGIN NOT ATOMIC IF {condition} THEN ALTER TABLE t MODIFY a TEXT; END IF; END");
+            assert!(lint_finds(&block, "cluster-stall").message.contains(says), "{condition}");
+        }
     }
 
     #[test]

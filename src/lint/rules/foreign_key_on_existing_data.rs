@@ -176,7 +176,7 @@ mod tests {
         let orphaned = again("parents (id)").replace("; ", "; DELETE FROM parents WHERE id > 5; ");
         assert!(says(&orphaned));
         let unknown = found("", &again("parents (id)"));
-        assert!(!unknown.iter().any(|finding| finding.message.contains("has no parent")), "{unknown:#?}");
+        assert!(unknown[0].message.contains("has no parent"), "the old key may have had another parent: {unknown:#?}");
     }
 
     #[test]
