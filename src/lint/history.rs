@@ -13,7 +13,7 @@ use super::listed::Listed;
 use super::piece::Piece;
 use super::unique::{Unique, UniqueKeys};
 use super::unit::Trust;
-use crate::ddl::ast::{Body, Class, Kind, ObjectName, Operation, Statement};
+use crate::ddl::ast::{Body, Class, KeyType, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Lookup, Table};
 use crate::ddl::{ServerProfile, broken_keys};
 use crate::migration::Direction;
@@ -200,7 +200,8 @@ impl History {
         if !judged || self.is_doubted(ast) {
             let mut applied = self.catalog.apply(ast, text, database);
             // A table that it does not fit is another one than the files say.
-            if statement.by == By::Itself && changes_a_stranger(ast, applied.before.as_deref()) {
+            let misfits = !applied.problems.is_empty() && is_about_keys(ast);
+            if statement.by == By::Itself && (misfits || changes_a_stranger(ast, applied.before.as_deref())) {
                 (applied.before, applied.after) = (None, None);
             }
             applied.problems = if judged { anywhere(context, ast, text, database, profile) } else { Vec::new() };
@@ -272,7 +273,10 @@ impl History {
         if ast.kind == Kind::CreateTable {
             applied.after = self.catalog.apply(ast, text, database).after;
         } else {
-            self.forget(ast);
+            // A key that a backport has made already says nothing against the columns.
+            if !is_about_keys(ast) {
+                self.forget(ast);
+            }
             (applied.before, applied.after) = (None, None);
         }
         Followed { applied, trust: Trust::ByOrder, ..Followed::default() }
@@ -338,6 +342,19 @@ impl History {
                 self.doubted.insert(name.name.value.to_lowercase());
             }
         }
+    }
+}
+
+/// Whether a statement only adds and drops secondary keys.
+fn is_about_keys(ast: &Statement) -> bool {
+    let of_key = |operation: &Operation| match operation {
+        Operation::AddKey(key) => matches!(key.key_type, KeyType::Plain | KeyType::Unique),
+        _ => matches!(operation, Operation::DropKey { .. }),
+    };
+    match &ast.body {
+        Body::AlterTable(alter) => alter.operations().all(of_key),
+        Body::CreateIndex(create) => create.key.key_type != KeyType::Fulltext,
+        body => matches!(body, Body::DropIndex(_)),
     }
 }
 
@@ -645,6 +662,14 @@ mod tests {
         assert_eq!(severities(&[TABLE, add, add], false), [Severity::Warning], "others come after it");
         assert_eq!(severities(&[TABLE, add, add, TABLE], true), none, "the second time nobody is sure any more");
         assert_eq!(severities(&[TABLE, &format!("BEGIN NOT ATOMIC IF @a THEN {add}; END IF; END"), add], true), none);
+    }
+
+    #[test]
+    fn a_key_that_is_made_twice_leaves_the_columns_known() {
+        let key = "CREATE INDEX k ON t (a)";
+        let found = last(&[TABLE, key, key, "ALTER TABLE t MODIFY a TEXT NOT NULL"], true);
+        assert!(found[0].message.contains("is copied"), "{found:?}");
+        assert_eq!(last(&[TABLE, key, key, key], true)[0].rule, "cluster-stall", "something else may have dropped it");
     }
 
     #[test]

@@ -38,10 +38,37 @@ pub fn histories(paths: &[&str]) -> Vec<Vec<Step>> {
     for (file, _) in places.iter().enumerate().filter(|(_, place)| place.history.is_none()) {
         histories.insert(file, vec![file]);
     }
-    for files in named.into_values().flat_map(|files| apart(&places, files)) {
+    for files in continued(&places, named.into_values().collect()).into_iter().flat_map(|files| apart(&places, files)) {
         histories.insert(files.iter().copied().min().unwrap_or_default(), files);
     }
     histories.into_values().map(|files| steps(&places, paths, files)).collect()
+}
+
+/// Joins folders beside each other where one goes on counting exactly where the other ends: `legacy/up_62.sql`, `current/up_63.sql`.
+fn continued(places: &[Place], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
+    let numbers = |files: &[usize]| -> Option<(u128, u128)> {
+        let all: Vec<u128> = files.iter().map(|file| places[*file].number()).collect::<Option<_>>()?;
+        Some((*all.iter().min()?, *all.iter().max()?))
+    };
+    histories.sort_by_cached_key(|files| (numbers(files), files[0]));
+    let mut joined: Vec<Vec<usize>> = Vec::new();
+    // The history that a number continues, by the folder above and the words before the number.
+    let mut open: HashMap<(&str, &str, u128), usize> = HashMap::new();
+    for files in histories {
+        let Some((first, last)) = numbers(&files) else {
+            joined.push(files);
+            continue;
+        };
+        let place = &places[files[0]];
+        let above = place.folder.rsplit_once('/').map_or("", |(above, _)| above);
+        let at = open.remove(&(above, place.series(), first)).unwrap_or(joined.len());
+        match joined.get_mut(at) {
+            Some(earlier) => earlier.extend(files),
+            None => joined.push(files),
+        }
+        open.insert((above, place.series(), last.saturating_add(1)), at);
+    }
+    joined
 }
 
 /// Modules below one root that count for themselves have the same versions. A baseline holds what versions up to its own make.
@@ -99,9 +126,8 @@ pub(crate) fn stands_alone(path: &str) -> bool {
 /// Whether a file's name has a version, wherever it stands in it: `upgrade-1.0-1.1.sql`. `t1.sql` has none.
 pub(crate) fn names_its_version(path: &str) -> bool {
     let place = Place::of(path);
-    let series = place.history.as_deref().and_then(|history| history.rsplit('\0').next());
-    let apart = |series: &str| series.is_empty() || series.ends_with(['-', '_', '.']);
-    !place.again && series.is_some_and(|series| place.leads || apart(series))
+    let apart = place.series().is_empty() || place.series().ends_with(['-', '_', '.']);
+    !place.again && place.history.is_some() && (place.leads || apart)
 }
 
 /// What both ways of one version share, and no other file; `None` for a file whose name says nothing of an order.
@@ -138,6 +164,17 @@ struct Place {
 }
 
 impl Place {
+    /// The words before its version.
+    fn series(&self) -> &str {
+        self.history.as_deref().and_then(|history| history.rsplit('\0').next()).unwrap_or_default()
+    }
+
+    /// Its version, where that is one number.
+    fn number(&self) -> Option<u128> {
+        let [version] = self.versions.as_slice() else { return None };
+        version.first().copied().filter(|_| version.len() == 1)
+    }
+
     fn of(path: &str) -> Self {
         let Named { direction, repeats, is_flyway, .. } = names::read(path);
         let path = path.to_lowercase();
@@ -254,6 +291,8 @@ mod tests {
             ),
             (&["1.0-after.sql", "1.0.sql", "1.0-rc1.sql"], "1.0-rc1.sql 1.0.sql 1.0-after.sql"),
             (&["b.sql", "a.sql"], "b.sql | a.sql"),
+            (&["new/up_3.sql", "old/up_1.sql", "old/up_2.sql"], "old/up_1.sql old/up_2.sql new/up_3.sql"),
+            (&["new/up_4.sql", "old/up_1.sql", "old/up_2.sql"], "new/up_4.sql | old/up_1.sql old/up_2.sql"),
             (&["add_2fa.sql", "1_a.sql"], "add_2fa.sql | 1_a.sql"),
         ] {
             assert_eq!(order(paths), expected);

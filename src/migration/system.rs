@@ -28,6 +28,7 @@ pub(super) const NAMES: &[(&str, &[&str])] = &[
     ("StarRocks", &["starrocks"]),
     ("Snowflake", &["snowflake"]),
     ("BigQuery", &["bigquery"]),
+    ("NDB Cluster", &["ndb", "ndbcluster"]),
     ("Cassandra", &["cassandra", "cql"]),
 ];
 
@@ -158,7 +159,7 @@ const OUR_SIGNS: &[&str] = &[
 ];
 
 /// Those of them that another system has too.
-const SHARED: &[(&str, &str)] = &[("SQL Server", "tinyint"), ("Hive", "tinyint")];
+const SHARED: &[(&str, &str)] = &[("SQL Server", "tinyint"), ("SQL Server", "modify "), ("Hive", "tinyint")];
 
 /// Only this many bytes at the start of a text are read.
 const ENOUGH: usize = 64 * 1024;

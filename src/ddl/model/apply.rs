@@ -464,8 +464,9 @@ impl Catalog {
 
     fn set_database(&mut self, def: &DatabaseDef, create: bool, default: Option<&str>) -> Applied {
         let Some(name) = def.name.as_ref().map(|name| name.value.as_str()).or(default) else {
-            let problem = Refusal::fit(None, "There is no default database to change.");
-            return Applied { problems: vec![problem], ..Applied::default() };
+            // Without a server at hand, the session that will run the file may have one.
+            let problem = self.all_databases.then(|| Refusal::fit(None, "There is no default database to change."));
+            return Applied { problems: problem.into_iter().collect(), ..Applied::default() };
         };
         let name = self.fold(name).into_owned();
         let problem = match self.has_database(&name) {

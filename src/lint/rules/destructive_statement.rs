@@ -22,6 +22,9 @@ pub(super) const RULE: Rule = Rule {
 const HELP: &str = "If it is meant, say so in the line above: -- schema: ignore[destructive-statement] reason";
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
+    if uninstalls(script) {
+        return;
+    }
     let mut remade = Vec::new();
     let copied = LazyCell::new(|| copied(script));
     let versions = LazyCell::new(|| versions(script));
@@ -74,6 +77,14 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
     };
     sink.report(place.clone(), text).severity(severity).help(HELP);
+}
+
+/// Whether the file is there to remove an application: it has no version, and it or its folder is called so.
+fn uninstalls(script: &Script<'_>) -> bool {
+    let mut parts = script.path.rsplit('/');
+    let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let is_called = matches!(folder, "drop" | "uninstall") || name.starts_with("uninstall.");
+    is_called && stands_alone(script.path)
 }
 
 /// Tables that say which migration ran last, and that the file fills.
@@ -159,6 +170,12 @@ fn adds_conditions(unit: &Unit<'_>) -> bool {
 mod tests {
     use crate::lint::testing::{found, lint_finds};
     use crate::lint::{Context, Settings, Severity, lint};
+
+    #[test]
+    fn an_uninstall_script_is_meant_to_drop() {
+        let count = |path| crate::lint::lint(path, "DROP TABLE t", &Default::default(), &Default::default()).len();
+        assert_eq!(["db/drop/shop.sql", "uninstall.sql", "drop/0002_t.sql", "drop.sql"].map(count), [0, 0, 1, 1]);
+    }
 
     #[test]
     fn a_schema_that_is_made_anew_is_one_finding() {

@@ -91,6 +91,11 @@ mod tests {
     }
 
     #[test]
+    fn a_session_may_have_a_default_database() {
+        crate::lint::testing::lint_ok("ALTER DATABASE CHARACTER SET utf8mb4");
+    }
+
+    #[test]
     fn a_mistake_in_the_text_is_reported_once() {
         lint_finds("ALTER TABLE t ALTER INDEX k INVISIBLE", "server-refuses");
         lint_finds("CREATE INDEX low ON t ((LOWER(name)))", "server-refuses");
