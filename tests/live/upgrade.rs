@@ -374,7 +374,7 @@ async fn faults_leave_the_others_in_service() -> Result<(), Error> {
     let haproxy = site.sandbox.haproxy().unwrap();
     haproxy.ask("set server galera/n2 state maint").await?;
     let out = site.schema(&["upgrade", "plan", "--to", new()]).expect_code(1);
-    for says in ["REFUSED  in-service", "With n1 away", "would have 1 left"] {
+    for says in ["REFUSED  in-service", "While n1 is drained", "would have 1 left"] {
         assert!(out.stdout.contains(says), "{says}: {}", out.stdout);
     }
     haproxy.ask("set server galera/n2 state ready").await?;
