@@ -374,8 +374,9 @@ async fn a_table_that_was_just_loaded() -> Result<(), Error> {
 async fn a_quick_fulltext_key_makes_no_rebuild_cheap() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "plan_learned").await;
+    // With fewer rows the statement is too short for a plan to learn from it.
     let fill = "CREATE TABLE t (id INT PRIMARY KEY, b VARCHAR(200)); \
-                INSERT INTO t SELECT seq, REPEAT('x', 180) FROM mysql.seq_1_to_150000; ANALYZE TABLE t";
+                INSERT INTO t SELECT seq, REPEAT('x', 180) FROM mysql.seq_1_to_500000; ANALYZE TABLE t";
     sandbox.nodes()[0].execute_in("plan_learned", fill).await?;
     // A journal without the runs of other tests.
     let config = tempfile::NamedTempFile::new().unwrap();
