@@ -15,7 +15,8 @@ use crate::config::ConnectionArgs;
 use crate::engine::upgrade::{Confirmation, Console, EventKind, Report, UpgradeEvent, Upgrader, Wishes, status};
 use crate::engine::{announce, open_run};
 use crate::failure::{ExitCode, Failure};
-use crate::upgrade::{Finding, UpgradePlan, human};
+use crate::plan::check::Verdict;
+use crate::upgrade::{UpgradePlan, VerdictWord, human};
 
 /// Minor-version rolling upgrade of the server binaries, node by node.
 ///
@@ -138,22 +139,22 @@ async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     let plan = upgrader.plan(&wishes(args.destination)).await?;
     match args.format {
         Format::Human => print(&human(&plan))?,
-        Format::Json => print_json(&as_json(&plan))?,
+        Format::Json => print_json(&PlanJson { plan: &plan, verdict: plan.verdict(), done: plan.is_done() })?,
     }
     Ok(match plan.verdict() {
-        Finding::Pass | Finding::Warning => ExitCode::Done,
-        Finding::Refuse => ExitCode::No,
-        Finding::Unknown => ExitCode::Unobservable,
+        Verdict::Passed | Verdict::Limited | Verdict::Warned => ExitCode::Done,
+        Verdict::Failed => ExitCode::No,
+        Verdict::Unseen => ExitCode::Unobservable,
     })
 }
 
-fn as_json(plan: &UpgradePlan) -> serde_json::Value {
-    let mut value = serde_json::to_value(plan).unwrap_or_default();
-    if let Some(map) = value.as_object_mut() {
-        map.insert("verdict".into(), serde_json::to_value(plan.verdict()).unwrap_or_default());
-        map.insert("done".into(), plan.is_done().into());
-    }
-    value
+#[derive(serde::Serialize)]
+struct PlanJson<'a> {
+    #[serde(flatten)]
+    plan: &'a UpgradePlan,
+    #[serde(with = "VerdictWord")]
+    verdict: Verdict,
+    done: bool,
 }
 
 async fn start(args: Run, global: &Global) -> Result<ExitCode, Failure> {

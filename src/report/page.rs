@@ -14,7 +14,7 @@ use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
 use crate::run::{RunKind, RunState};
 use crate::sql::without_secrets;
-use crate::upgrade::{self, Step, UpgradePlan};
+use crate::upgrade::{Step, UpgradePlan};
 
 use lanes::{Lane, Span, lanes};
 pub(crate) use words::notes_of_steps;
@@ -343,26 +343,17 @@ impl<'a> Facts<'a> {
     }
 
     fn checks(&self, html: &mut String) {
-        // The sign, its look, and what was seen.
-        let of_plan = self.story.chunks.iter().flat_map(|chunk| &chunk.checks).map(|finding| {
-            let (class, sign) = match finding.verdict {
-                Verdict::Passed | Verdict::Limited => ("good", "ok"),
-                Verdict::Warned => ("warn", "note"),
-                Verdict::Failed => ("bad", "failed"),
-                Verdict::Unseen => ("bad", "unseen"),
-            };
-            (class, sign, format!("{} {}", finding.saw, finding.advice))
-        });
-        let of_upgrade = self.upgrade.iter().flat_map(|plan| &plan.checks).map(|check| {
-            let (class, sign) = match check.finding {
-                upgrade::Finding::Pass => ("good", "ok"),
-                upgrade::Finding::Warning => ("warn", "note"),
-                upgrade::Finding::Refuse => ("bad", "failed"),
-                upgrade::Finding::Unknown => ("bad", "unseen"),
-            };
-            (class, sign, check.text.clone())
-        });
-        let mut checks: Vec<_> = of_plan.chain(of_upgrade).collect();
+        let of_plan = self.story.chunks.iter().flat_map(|chunk| &chunk.checks);
+        let of_plan = of_plan.map(|finding| (finding.verdict, format!("{} {}", finding.saw, finding.advice)));
+        let of_upgrade = self.upgrade.iter().flat_map(|plan| &plan.checks);
+        let all = of_plan.chain(of_upgrade.map(|check| (check.verdict, check.text.clone())));
+        let with_sign = |(verdict, text)| match verdict {
+            Verdict::Passed | Verdict::Limited => ("good", "ok", text),
+            Verdict::Warned => ("warn", "note", text),
+            Verdict::Failed => ("bad", "failed", text),
+            Verdict::Unseen => ("bad", "unseen", text),
+        };
+        let mut checks: Vec<_> = all.map(with_sign).collect();
         if checks.is_empty() {
             return;
         }

@@ -4,21 +4,24 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 use super::{Direction, Surroundings, Target};
+use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::sql::ServerVersion;
 
-/// What a check found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Finding {
-    /// As it should be.
-    Pass,
-    /// Worth knowing before saying yes.
-    Warning,
-    /// The upgrade must not begin like this.
-    Refuse,
-    /// It could not be seen, so it has not passed.
-    Unknown,
+/// The words that the JSON of an upgrade has for a [`Verdict`].
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Verdict")]
+pub(crate) enum VerdictWord {
+    #[serde(rename = "pass")]
+    Passed,
+    #[serde(rename = "pass", skip_deserializing)]
+    Limited,
+    #[serde(rename = "warning")]
+    Warned,
+    #[serde(rename = "refuse")]
+    Failed,
+    #[serde(rename = "unknown")]
+    Unseen,
 }
 
 /// One check and what it found.
@@ -27,7 +30,8 @@ pub struct Check {
     /// Its name, by which `--accept` takes responsibility for it.
     pub code: String,
     /// What it found.
-    pub finding: Finding,
+    #[serde(rename = "finding", with = "VerdictWord")]
+    pub verdict: Verdict,
     /// Whether `--accept` may overrule it.
     pub acceptable: bool,
     /// What was seen, and what to do about it.
@@ -35,12 +39,24 @@ pub struct Check {
 }
 
 impl Check {
-    pub(super) fn new(code: &str, finding: Finding, text: impl Into<String>) -> Self {
-        Self { code: code.to_owned(), finding, acceptable: false, text: text.into() }
+    pub(super) fn new(code: &str, verdict: Verdict, text: impl Into<String>) -> Self {
+        Self { code: code.to_owned(), verdict, acceptable: false, text: text.into() }
     }
 
     pub(super) fn pass(code: &str, text: impl Into<String>) -> Self {
-        Self::new(code, Finding::Pass, text)
+        Self::new(code, Verdict::Passed, text)
+    }
+
+    pub(super) fn warn(code: &str, text: impl Into<String>) -> Self {
+        Self::new(code, Verdict::Warned, text)
+    }
+
+    pub(super) fn fail(code: &str, text: impl Into<String>) -> Self {
+        Self::new(code, Verdict::Failed, text)
+    }
+
+    pub(super) fn unseen(code: &str, text: impl Into<String>) -> Self {
+        Self::new(code, Verdict::Unseen, text)
     }
 
     pub(super) fn acceptable(mut self) -> Self {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::check::{Check, Finding, Subject};
+use super::check::{Check, Subject};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, crosses_redo_format, jump};
 use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
@@ -49,13 +49,12 @@ fn nodes_healthy(subject: &Subject) -> Check {
     if !faults.is_empty() {
         // A node that cannot be asked may be healthy; its state is unknown.
         let unseen = faults.iter().any(|fault| fault.verdict == Verdict::Unseen);
-        let finding = if unseen { Finding::Unknown } else { Finding::Refuse };
-        return Check::new(code, finding, format!("{} Every node must be a healthy member first.", sentences(&faults)));
+        let verdict = if unseen { Verdict::Unseen } else { Verdict::Failed };
+        return Check::new(code, verdict, format!("{} Every node must be a healthy member first.", sentences(&faults)));
     }
     match except {
-        Some(node) => Check::new(
+        Some(node) => Check::warn(
             code,
-            Finding::Warning,
             format!("{node} was left half-way by an earlier upgrade and comes first. All others are Synced and ready."),
         ),
         None => Check::pass(code, format!("All {} nodes are Synced and ready, in one cluster.", subject.nodes.len())),
@@ -67,16 +66,15 @@ fn members(subject: &Subject) -> Check {
     let mut faults = faults(subject.nodes, subject.around.half_done.first().map(String::as_str));
     faults.retain(|fault| fault.check == MEMBERSHIP);
     if !faults.is_empty() {
-        return Check::new(code, Finding::Refuse, sentences(&faults));
+        return Check::fail(code, sentences(&faults));
     }
     let Some((_, node)) = subject.seen().next() else {
-        return Check::new(code, Finding::Unknown, "The size of the cluster could not be read from any node.");
+        return Check::unseen(code, "The size of the cluster could not be read from any node.");
     };
     let arbitrators = node.arbitrators();
     if arbitrators > 0 {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "{arbitrators} arbitrator (garbd) is a member. Its provider counts for the group protocol: upgrade it with the nodes."
             ),
@@ -96,19 +94,16 @@ fn versions(subject: &Subject) -> Check {
     let to_go = by_version.keys().filter(|version| **version != subject.target.version.to_string()).count();
     match (by_version.len(), to_go) {
         (0 | 1, _) => Check::pass(code, format!("{}.", listed.join("; "))),
-        (_, 1) => Check::new(
+        (_, 1) => Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "A half-done upgrade is continued: {}. Schema changes are refused until it is finished.",
                 listed.join("; ")
             ),
         ),
-        _ => Check::new(
-            code,
-            Finding::Refuse,
-            format!("The nodes run more than one version besides the target: {}.", listed.join("; ")),
-        ),
+        _ => {
+            Check::fail(code, format!("The nodes run more than one version besides the target: {}.", listed.join("; ")))
+        }
     }
 }
 
@@ -141,7 +136,7 @@ fn target(subject: &Subject) -> Check {
             }
             (_, Direction::Back) => format!("{to} is not older than {from}: that is no rollback."),
         };
-        return Check::new(code, Finding::Refuse, refused);
+        return Check::fail(code, refused);
     }
     let from: Vec<String> = subject.from().iter().map(ToString::to_string).collect();
     let from = if from.is_empty() { "the installed version".to_owned() } else { from.join(", ") };
@@ -162,9 +157,8 @@ fn provider(subject: &Subject) -> Check {
         return provider_back(subject, protocol, &listed.join("; "));
     }
     if by_version.len() > 1 {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "The nodes run different providers: {}.{says} Once every node runs the later one the group may move to a protocol that the earlier one cannot speak.",
                 listed.join("; ")
@@ -183,9 +177,8 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
             WayBack::Open => {}
             WayBack::ClosesWithTheLastNode { earlier, .. } if protocol.is_some_and(|protocol| protocol <= earlier) => {}
             WayBack::ClosesWithTheLastNode { earlier, later } => {
-                return Check::new(
+                return Check::fail(
                     code,
-                    Finding::Refuse,
                     format!(
                         "No way back for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Keep the provider's package at its present version and roll back the server alone.",
                         protocol.unwrap_or(later)
@@ -193,9 +186,8 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
                 );
             }
             WayBack::Unknown => {
-                return Check::new(
+                return Check::warn(
                     code,
-                    Finding::Warning,
                     format!(
                         "Provider {listed}. Nothing says which provider {name} had before: keep the provider's package at its present version, an older one may not be able to join."
                     ),
@@ -222,8 +214,8 @@ fn known_bad(subject: &Subject) -> Check {
         return Check::pass(code, "No known fault concerns these versions.");
     }
     let text: Vec<String> = found.iter().map(|hazard| format!("{}: {}", hazard.id, hazard.text)).collect();
-    let finding = if found.iter().any(|hazard| hazard.refuse) { Finding::Refuse } else { Finding::Warning };
-    Check::new(code, finding, format!("{}.", text.join("; "))).acceptable()
+    let verdict = if found.iter().any(|hazard| hazard.refuse) { Verdict::Failed } else { Verdict::Warned };
+    Check::new(code, verdict, format!("{}.", text.join("; "))).acceptable()
 }
 
 fn removed_options(subject: &Subject) -> Check {
@@ -244,9 +236,8 @@ fn removed_options(subject: &Subject) -> Check {
         }
     }
     if !gone.is_empty() {
-        return Check::new(
+        return Check::fail(
             code,
-            Finding::Refuse,
             format!(
                 "The running configuration holds options that keep {} from starting: {}.",
                 subject.target,
@@ -256,11 +247,7 @@ fn removed_options(subject: &Subject) -> Check {
         .acceptable();
     }
     if !unseen.is_empty() {
-        return Check::new(
-            code,
-            Finding::Warning,
-            format!("Which options are configured could not be read on {}.", unseen.join(", ")),
-        );
+        return Check::warn(code, format!("Which options are configured could not be read on {}.", unseen.join(", ")));
     }
     Check::pass(code, "No configured option is known to be removed by the target.")
 }
@@ -275,9 +262,8 @@ fn clean_shutdown(subject: &Subject) -> Check {
     if bad.is_empty() {
         Check::pass(code, "innodb_fast_shutdown is 0 or 1 on every node.")
     } else {
-        Check::new(
+        Check::fail(
             code,
-            Finding::Refuse,
             format!(
                 "innodb_fast_shutdown is not 0 or 1 on {}: a new server may refuse files that were not closed cleanly. SET GLOBAL innodb_fast_shutdown=1 there.",
                 bad.join(", ")
@@ -330,16 +316,16 @@ fn transfer(subject: &Subject) -> Check {
             full.join(", ")
         );
         return if crosses {
-            Check::new(code, Finding::Refuse, format!("{text} A full transfer between these versions does not work."))
+            Check::fail(code, format!("{text} A full transfer between these versions does not work."))
         } else {
-            Check::new(code, Finding::Warning, text)
+            Check::warn(code, text)
         };
     }
     if !unknown.is_empty() {
-        let finding = if crosses { Finding::Unknown } else { Finding::Warning };
+        let verdict = if crosses { Verdict::Unseen } else { Verdict::Warned };
         return Check::new(
             code,
-            finding,
+            verdict,
             format!(
                 "It is unknown whether {} will come back incrementally: gcache.size or the write rate could not be \
                  read. Expect a full transfer.",
@@ -363,9 +349,8 @@ fn join_stall(subject: &Subject) -> Check {
     let code = "join-stall";
     let known: Option<Vec<f64>> = subject.seen().map(|(_, node)| stall(&node.provider_options)).collect();
     let Some(own) = known.and_then(|stalls| stalls.into_iter().reduce(f64::max)) else {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             "The group communication's timers could not be read; expect writes to stall for up to 3.5 s when a node comes back.",
         );
     };
@@ -398,9 +383,8 @@ fn join_stall(subject: &Subject) -> Check {
             "With [upgrade] quick_timers and {{join_options}} in start, or with {JOIN_OPTIONS} in wsrep_provider_options of every node, it is about {LEAST_STALL:.1} s"
         )
     };
-    Check::new(
+    Check::warn(
         code,
-        Finding::Warning,
         format!("All writes stall for up to about {own:.1} s each time that a node comes back. {advice}."),
     )
 }
@@ -409,9 +393,8 @@ fn quorum(subject: &Subject) -> Check {
     let code = "quorum";
     let serving = subject.nodes.len().saturating_sub(1);
     if serving < subject.around.min_serving {
-        return Check::new(
+        return Check::fail(
             code,
-            Finding::Refuse,
             format!(
                 "With one node away {serving} would serve, and the policy wants {} ([policy] min_serving).",
                 subject.around.min_serving
@@ -421,9 +404,8 @@ fn quorum(subject: &Subject) -> Check {
     let is_on = |node: &NodeFacts, name: &str| node.provider_options.get(name).is_some_and(|value| !is_off(value));
     let risky = subject.seen().any(|(_, node)| is_on(node, "pc.ignore_sb") || is_on(node, "pc.ignore_quorum"));
     if risky {
-        return Check::new(
+        return Check::fail(
             code,
-            Finding::Refuse,
             "pc.ignore_sb or pc.ignore_quorum is set: a lost link would split the cluster in two.",
         )
         .acceptable();
@@ -436,12 +418,11 @@ fn quorum(subject: &Subject) -> Check {
 fn balancer(subject: &Subject) -> Check {
     let code = "no-balancer";
     if !subject.around.balancer_trouble.is_empty() {
-        return Check::new("load-balancer", Finding::Refuse, subject.around.balancer_trouble.join(" "));
+        return Check::fail("load-balancer", subject.around.balancer_trouble.join(" "));
     }
     if !subject.around.has_balancer {
-        return Check::new(
+        return Check::fail(
             code,
-            Finding::Refuse,
             "No load balancer is configured, so clients of a node that stops will see errors. Configure [[balancer]], \
              or accept that.",
         )
@@ -456,7 +437,7 @@ fn in_service(subject: &Subject) -> Check {
     let code = "in-service";
     let around = subject.around;
     if !around.balancer_trouble.is_empty() {
-        return Check::new(code, Finding::Unknown, "It is unknown to which nodes the load balancers send sessions.");
+        return Check::unseen(code, "It is unknown to which nodes the load balancers send sessions.");
     }
     // By balancer, without those that an earlier run has taken out and that come back first.
     let mut out: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -478,9 +459,8 @@ fn in_service(subject: &Subject) -> Check {
             let serves = |node: &&NodeObservation| node.node != *away && !nodes.contains(node.node.as_str());
             let serving = subject.nodes.iter().filter(serves).count();
             if serving < around.min_serving {
-                return Check::new(
+                return Check::fail(
                     code,
-                    Finding::Refuse,
                     format!(
                         "{unserved} While {away} is drained, {balancer} would have {serving} left, and the policy wants {} ([policy] min_serving).",
                         around.min_serving
@@ -489,11 +469,7 @@ fn in_service(subject: &Subject) -> Check {
             }
         }
     }
-    Check::new(
-        code,
-        Finding::Warning,
-        format!("{unserved} The run restores the state that it finds, so this stays so."),
-    )
+    Check::warn(code, format!("{unserved} The run restores the state that it finds, so this stays so."))
 }
 
 fn osu_method(subject: &Subject) -> Check {
@@ -502,15 +478,15 @@ fn osu_method(subject: &Subject) -> Check {
     if lost.is_empty() {
         return Check::pass(code, "The global wsrep_OSU_method is TOI on every node.");
     }
-    Check::new(code, Finding::Refuse, sentences(&lost)).acceptable()
+    Check::fail(code, sentences(&lost)).acceptable()
 }
 
 fn no_open_run(subject: &Subject) -> Check {
     let code = "no-open-run";
     match &subject.around.open_run {
         Ok(None) => Check::pass(code, "No schema change and no other upgrade is in progress."),
-        Ok(Some(run)) => Check::new(code, Finding::Refuse, run.clone()),
-        Err(why) => Check::new(code, Finding::Unknown, format!("It is unknown whether a run is in progress: {why}")),
+        Ok(Some(run)) => Check::fail(code, run.clone()),
+        Err(why) => Check::unseen(code, format!("It is unknown whether a run is in progress: {why}")),
     }
 }
 
@@ -521,7 +497,7 @@ fn hosts(subject: &Subject) -> Check {
     if trouble.is_empty() {
         Check::pass(code, "Commands reach every node's host.")
     } else {
-        Check::new(code, Finding::Unknown, format!("Commands do not reach every host. {}", trouble.join(" ")))
+        Check::unseen(code, format!("Commands do not reach every host. {}", trouble.join(" ")))
     }
 }
 
@@ -545,17 +521,15 @@ fn own_host(subject: &Subject) -> Check {
         }
     }
     if !other.is_empty() {
-        return Check::new(
+        return Check::fail(
             code,
-            Finding::Refuse,
             format!("Commands reach the wrong host: {}. Look at [upgrade] hosts.", other.join("; ")),
         )
         .acceptable();
     }
     if !unseen.is_empty() {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!("It is unknown whether commands reach the node's own host for {}.", unseen.join(", ")),
         );
     }
@@ -574,14 +548,13 @@ fn disk(subject: &Subject) -> Check {
         .map(|(node, bytes)| format!("{node} has {} MiB left for its data", mib(*bytes)))
         .collect();
     if free.values().any(|bytes| *bytes < TOO_LITTLE) {
-        return Check::new(code, Finding::Refuse, format!("{}. A new server may not start there.", tight.join("; ")))
-            .acceptable();
+        return Check::fail(code, format!("{}. A new server may not start there.", tight.join("; "))).acceptable();
     }
     if !tight.is_empty() {
-        return Check::new(code, Finding::Warning, format!("{}.", tight.join("; ")));
+        return Check::warn(code, format!("{}.", tight.join("; ")));
     }
     if free.len() < subject.nodes.len() {
-        return Check::new(code, Finding::Warning, "Free disk space could not be read on every host.");
+        return Check::warn(code, "Free disk space could not be read on every host.");
     }
     Check::pass(code, "Every node has room for its data.")
 }
@@ -591,14 +564,12 @@ fn backup(subject: &Subject) -> Check {
     let around = subject.around;
     let hours = |seconds: u64| format!("{:.1} hours", seconds as f64 / 3600.0);
     match &around.backup_age {
-        None => Check::new(code, Finding::Warning, "Backup age unknown: `[upgrade] backup` is not set."),
+        None => Check::warn(code, "Backup age unknown: `[upgrade] backup` is not set."),
         Some(Err(why)) => {
-            Check::new(code, Finding::Unknown, format!("The age of the last backup could not be read: {why}"))
-                .acceptable()
+            Check::unseen(code, format!("The age of the last backup could not be read: {why}")).acceptable()
         }
-        Some(Ok(age)) if *age > around.backup_max_age => Check::new(
+        Some(Ok(age)) if *age > around.backup_max_age => Check::fail(
             code,
-            Finding::Refuse,
             format!(
                 "The last backup is {} old, and may be {} at most ([upgrade] backup_max_age).",
                 hours(*age),

@@ -21,7 +21,7 @@ mod target;
 mod timers;
 mod window;
 
-pub(crate) use check::Finding;
+pub(crate) use check::VerdictWord;
 pub(crate) use checks::forecast;
 pub(crate) use ended::{End, Process, end};
 pub(crate) use log::was_shut_down;

@@ -1,8 +1,9 @@
 //! What the packages offer, and which of them a node already has.
 
 use super::Target;
-use super::check::{Check, Finding, Subject};
+use super::check::{Check, Subject};
 use super::target::Runs;
+use crate::plan::check::Verdict;
 use crate::plan::facts::NodeFacts;
 
 /// The name by which somebody has a revision installed that no server shows.
@@ -26,7 +27,7 @@ pub(super) fn revision(subject: &Subject) -> Check {
     );
     // Beside nodes that are still to be upgraded it is most likely the work of an earlier run.
     let rest = subject.seen().any(|(_, node)| runs(node) == Runs::No);
-    Check::new(REVISION, if rest { Finding::Warning } else { Finding::Unknown }, text).acceptable()
+    Check::new(REVISION, if rest { Verdict::Warned } else { Verdict::Unseen }, text).acceptable()
 }
 
 /// Whether the packages, left to themselves, would bring the target.
@@ -43,9 +44,8 @@ pub(super) fn offered(subject: &Subject) -> Check {
     };
     let unread = describe(offers.iter().filter(|(_, text)| Target::parse(text).is_err()).collect(), "says");
     if !unread.is_empty() {
-        return Check::new(
+        return Check::unseen(
             code,
-            Finding::Unknown,
             format!(
                 "What the packages offer could not be read: {}. That is not a version. Is the repository configured, \
                  and does [upgrade] `offered` print a version and nothing else?",
@@ -63,9 +63,8 @@ pub(super) fn offered(subject: &Subject) -> Check {
     };
     let other = describe(offers.iter().filter(|(_, text)| !agrees(text)).collect(), "would get");
     if !other.is_empty() {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "By default the packages install another version ({}); the install command must name {target}.",
                 other.join(", ")

@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::check::{Check, Finding, Subject};
+use super::check::{Check, Subject};
 use super::checks;
 use super::window::TransferForecast;
 use super::{Direction, Runs, Step, Surroundings, Target, Turn, packages};
+use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 
 /// What will be done, and whether it may be.
@@ -89,20 +90,20 @@ impl UpgradePlan {
     }
 
     /// The worst finding that was not accepted.
-    pub fn verdict(&self) -> Finding {
+    pub fn verdict(&self) -> Verdict {
         let accepted = |check: &Check| check.acceptable && self.accepted.contains(&check.code);
         let open = || self.checks.iter().filter(|check| !accepted(check));
         // A refusal says more than a gap: it holds whatever the gap hides.
-        if open().any(|check| check.finding == Finding::Refuse) {
-            return Finding::Refuse;
+        if open().any(|check| check.verdict == Verdict::Failed) {
+            return Verdict::Failed;
         }
-        open().map(|check| check.finding).max().unwrap_or(Finding::Pass)
+        open().map(|check| check.verdict).max().unwrap_or(Verdict::Passed)
     }
 
     /// The checks that stand in the way.
     pub(crate) fn obstacles(&self) -> impl Iterator<Item = &Check> {
         self.checks.iter().filter(|check| {
-            check.finding >= Finding::Refuse && !(check.acceptable && self.accepted.contains(&check.code))
+            check.verdict >= Verdict::Failed && !(check.acceptable && self.accepted.contains(&check.code))
         })
     }
 }

@@ -1,6 +1,6 @@
 //! What the cluster's votes say of a node that is taken away: does the rest stay primary, and would it bear a crash?
 
-use super::check::{Check, Finding};
+use super::check::Check;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};
 use crate::plan::stays_primary;
 
@@ -68,20 +68,19 @@ fn carries_all(name: &str) -> String {
 pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[String]) -> Check {
     let code = "quorum";
     let Some(size) = seen_nodes(nodes).map(|(_, facts)| facts.cluster_size).next() else {
-        return Check::new(code, Finding::Unknown, "The cluster's members could not be counted.");
+        return Check::unseen(code, "The cluster's members could not be counted.");
     };
     let votes = match Votes::read(nodes) {
         Ok(votes) => votes,
-        Err(why) => return Check::new(code, Finding::Unknown, why),
+        Err(why) => return Check::unseen(code, why),
     };
     if let Some(name) = pending.iter().find(|name| !votes.spares(name)) {
         if away.is_empty() {
-            return Check::new(code, Finding::Refuse, carries_all(name));
+            return Check::fail(code, carries_all(name));
         }
         let back = away.join(", ");
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "Without {back} {name} carries all the weight of the cluster. Its turn comes when {back} is back, and \
                  this is checked again then."
@@ -89,16 +88,14 @@ pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[Strin
         );
     }
     if size < 3 {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             "With one of two members away, the loss of the other stops the cluster. Add an arbitrator (garbd) first.",
         );
     }
     if let Some((name, weight)) = votes.single_point(None) {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "A crash of {name} (weight {weight} of {}) stops the cluster, whether or not another node is away: the rest is no majority. Spread the weights (pc.weight) more evenly.",
                 votes.all
@@ -108,17 +105,15 @@ pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[Strin
     // A clean stop takes the node's weight out of the count; a further loss then needs more than half of the rest.
     let left = size - 1;
     if left == 2 {
-        return Check::new(
+        return Check::pass(
             code,
-            Finding::Pass,
             "The cluster keeps its quorum with one node away. With two members left, losing one more to a crash stops it until the node is back.",
         );
     }
     if let Some((node, (name, weight))) = pending.iter().find_map(|node| Some((node, votes.single_point(Some(node))?)))
     {
-        return Check::new(
+        return Check::warn(
             code,
-            Finding::Warning,
             format!(
                 "The cluster keeps its quorum with one node away, but while {node} is away a crash of {name} (weight {weight}) stops it."
             ),
@@ -130,6 +125,7 @@ pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::check::Verdict;
     use crate::plan::facts::healthy;
 
     /// A cluster of nodes with these weights, and arbitrators with one of their own.
@@ -146,29 +142,29 @@ mod tests {
     }
 
     #[track_caller]
-    fn found(weights: &[u64], arbitrators: &[u64], away: &[&str], expected: Finding, part: &str) {
+    fn found(weights: &[u64], arbitrators: &[u64], away: &[&str], expected: Verdict, part: &str) {
         let cluster = cluster(weights, arbitrators);
         let names: Vec<String> = cluster.iter().map(|node| node.node.clone()).collect();
         let away: Vec<String> = away.iter().map(|name| (*name).to_owned()).collect();
         let check = check(&cluster, &names, &away);
-        assert_eq!(check.finding, expected, "{check:?}");
+        assert_eq!(check.verdict, expected, "{check:?}");
         assert!(check.text.contains(part), "{check:?}");
     }
 
     #[test]
     fn weights_are_counted_and_not_heads() {
-        found(&[1, 1, 1], &[], &[], Finding::Pass, "two members left");
-        found(&[1, 1, 1, 1, 1], &[], &[], Finding::Pass, "4 others lost");
-        found(&[1, 0, 0], &[], &[], Finding::Refuse, "n1 carries all");
-        found(&[0, 1], &[], &[], Finding::Refuse, "n2 carries all");
-        found(&[1, 0], &[1], &[], Finding::Warning, "A crash of n1 (weight 1 of 2)");
-        found(&[2, 1, 1], &[], &[], Finding::Warning, "A crash of n1 (weight 2 of 4)");
-        found(&[1, 1], &[], &[], Finding::Warning, "garbd");
-        found(&[1, 1], &[2], &[], Finding::Warning, "A crash of the arbitrator");
+        found(&[1, 1, 1], &[], &[], Verdict::Passed, "two members left");
+        found(&[1, 1, 1, 1, 1], &[], &[], Verdict::Passed, "4 others lost");
+        found(&[1, 0, 0], &[], &[], Verdict::Failed, "n1 carries all");
+        found(&[0, 1], &[], &[], Verdict::Failed, "n2 carries all");
+        found(&[1, 0], &[1], &[], Verdict::Warned, "A crash of n1 (weight 1 of 2)");
+        found(&[2, 1, 1], &[], &[], Verdict::Warned, "A crash of n1 (weight 2 of 4)");
+        found(&[1, 1], &[], &[], Verdict::Warned, "garbd");
+        found(&[1, 1], &[2], &[], Verdict::Warned, "A crash of the arbitrator");
         // Seven votes in all: each may crash, but not while a small one is away.
-        found(&[3, 1, 1, 1, 1], &[], &[], Finding::Warning, "while n2 is away a crash of n1 (weight 3)");
+        found(&[3, 1, 1, 1, 1], &[], &[], Verdict::Warned, "while n2 is away a crash of n1 (weight 3)");
         // The node that is away comes back before the next one goes.
-        found(&[1, 0], &[], &["n3"], Finding::Warning, "when n3 is back");
+        found(&[1, 0], &[], &["n3"], Verdict::Warned, "when n3 is back");
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use super::check::Finding;
 use super::plan::{NodePlan, UpgradePlan};
 use super::window::TransferForecast;
 use super::{Direction, Runs, Step};
+use crate::plan::check::Verdict;
 
 /// The plan as text.
 pub(crate) fn human(plan: &UpgradePlan) -> String {
@@ -19,12 +19,12 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
     let _ = writeln!(text, "\nChecks");
     for check in &plan.checks {
         let accepted = check.acceptable && plan.accepted.contains(&check.code);
-        let mark = match check.finding {
-            Finding::Pass => "ok      ",
-            Finding::Warning => "warning ",
-            Finding::Refuse | Finding::Unknown if accepted => "accepted",
-            Finding::Refuse => "REFUSED ",
-            Finding::Unknown => "UNKNOWN ",
+        let mark = match check.verdict {
+            Verdict::Passed | Verdict::Limited => "ok      ",
+            Verdict::Warned => "warning ",
+            Verdict::Failed | Verdict::Unseen if accepted => "accepted",
+            Verdict::Failed => "REFUSED ",
+            Verdict::Unseen => "UNKNOWN ",
         };
         let _ = writeln!(text, "  {mark} {}: {}", check.code, check.text);
     }
@@ -39,10 +39,12 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
         );
     }
     let verdict = match plan.verdict() {
-        Finding::Pass | Finding::Warning if plan.is_done() => "Nothing to do: every node runs the target.",
-        Finding::Pass | Finding::Warning => "This can be run.",
-        Finding::Refuse => "Refused.",
-        Finding::Unknown => "Not enough is known to decide.",
+        Verdict::Passed | Verdict::Limited | Verdict::Warned if plan.is_done() => {
+            "Nothing to do: every node runs the target."
+        }
+        Verdict::Passed | Verdict::Limited | Verdict::Warned => "This can be run.",
+        Verdict::Failed => "Refused.",
+        Verdict::Unseen => "Not enough is known to decide.",
     };
     let _ = writeln!(text, "{verdict}");
     text

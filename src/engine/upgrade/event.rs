@@ -4,8 +4,9 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::failure::{ExitCode, Failure};
+use crate::plan::check::Verdict;
 use crate::run::{Outcome, RunState};
-use crate::upgrade::{Finding, Severity, Step, TransferForecast};
+use crate::upgrade::{Severity, Step, TransferForecast, VerdictWord};
 
 /// What happened, with what a program may want to know of it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -18,7 +19,8 @@ pub enum EventKind {
     },
     Check {
         code: String,
-        finding: Finding,
+        #[serde(with = "VerdictWord")]
+        finding: Verdict,
     },
     StepStarted {
         step: Step,

@@ -32,10 +32,10 @@ use crate::config::Settings;
 use crate::engine::journal_writer::JournalWriter;
 use crate::engine::open::{open_run, refuse_open};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::check::{faults, sentences};
+use crate::plan::check::{Verdict, faults, sentences};
 use crate::plan::facts::seen_nodes;
 use crate::run::{OpenRun, RunKind};
-use crate::upgrade::{Direction, Entry, Finding, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
+use crate::upgrade::{Direction, Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
 use hosts::Hosts;
 use record::{read_body, run_nodes};
 use runner::{BALANCERS, Runner};
@@ -344,9 +344,9 @@ fn target(survey: &Survey, wishes: &Wishes) -> Result<Target, Failure> {
 /// Always, when there is an obstacle.
 pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
     let code = match plan.verdict() {
-        Finding::Pass | Finding::Warning => return Ok(()),
-        Finding::Refuse => ExitCode::Refused,
-        Finding::Unknown => ExitCode::Unobservable,
+        Verdict::Passed | Verdict::Limited | Verdict::Warned => return Ok(()),
+        Verdict::Failed => ExitCode::Refused,
+        Verdict::Unseen => ExitCode::Unobservable,
     };
     let mut failure = Failure::new(code, "The upgrade was not begun, and nothing was changed:");
     for check in plan.obstacles() {

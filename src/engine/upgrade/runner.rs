@@ -130,7 +130,7 @@ impl<'a> Runner<'a> {
         let text = format!("Run {}: {} nodes go to {}.", self.run, nodes.len(), self.plan.target);
         self.tell(UpgradeEvent::run(EventKind::RunStarted { target: self.plan.target.text.clone(), nodes }, text));
         for check in &self.plan.checks {
-            let kind = EventKind::Check { code: check.code.clone(), finding: check.finding };
+            let kind = EventKind::Check { code: check.code.clone(), finding: check.verdict };
             self.tell(UpgradeEvent::run(kind, format!("{}: {}", check.code, check.text)));
         }
         let mut effect = machine.begin();

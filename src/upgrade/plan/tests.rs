@@ -77,14 +77,14 @@ fn turns(plan: &UpgradePlan) -> Vec<(String, Step)> {
 }
 
 #[track_caller]
-fn check(change: impl FnOnce(&mut Case), code: &str, expected: Finding) -> UpgradePlan {
+fn check(change: impl FnOnce(&mut Case), code: &str, expected: Verdict) -> UpgradePlan {
     let mut case = case();
     change(&mut case);
     let plan = plan(&case);
     let check = plan.checks.iter().find(|check| check.code == code).unwrap();
-    assert_eq!(check.finding, expected, "{check:?}");
+    assert_eq!(check.verdict, expected, "{check:?}");
     assert!(plan.checks.iter().all(|check| !check.text.contains("  ")), "{plan:?}");
-    if expected >= Finding::Refuse {
+    if expected >= Verdict::Failed {
         assert_eq!(plan.verdict(), expected, "{plan:?}");
     }
     plan
@@ -96,24 +96,24 @@ fn a_healthy_cluster_may_be_upgraded_with_the_writer_last() {
     case.facts(0).rates.replicated = 500.0;
     let plan = plan(&case);
     // Known: the bug of 10.11.18 that this upgrade fixes.
-    assert_eq!(plan.verdict(), Finding::Warning, "{plan:?}");
+    assert_eq!(plan.verdict(), Verdict::Warned, "{plan:?}");
     assert_eq!(turns(&plan), ["n2", "n3", "n1"].map(|name| (name.to_owned(), Step::Check)));
     insta::assert_snapshot!(crate::upgrade::human(&plan));
 }
 
 #[test]
 fn each_thing_that_is_wrong_is_named() {
-    use Finding::{Pass, Refuse, Unknown, Warning};
+    use Verdict::{Failed, Passed, Unseen, Warned};
     let of = |at: usize, change: fn(&mut NodeFacts)| move |case: &mut Case| change(case.facts(at));
     let global = |at: usize, name: &'static str, value: &str| {
         let value = value.to_owned();
         move |case: &mut Case| drop(case.facts(at).globals.insert(name.to_owned(), value))
     };
-    check(of(1, |facts| facts.state = NodeState::Donor), "nodes-healthy", Refuse);
-    check(of(1, |facts| facts.cluster_uuid = "other".to_owned()), "nodes-healthy", Refuse);
-    check(of(1, |facts| facts.desync = true), "nodes-healthy", Refuse);
-    check(|case| case.nodes[2] = silent("n3"), "nodes-healthy", Unknown);
-    check(of(0, |facts| facts.cluster_size = 4), "members", Refuse);
+    check(of(1, |facts| facts.state = NodeState::Donor), "nodes-healthy", Failed);
+    check(of(1, |facts| facts.cluster_uuid = "other".to_owned()), "nodes-healthy", Failed);
+    check(of(1, |facts| facts.desync = true), "nodes-healthy", Failed);
+    check(|case| case.nodes[2] = silent("n3"), "nodes-healthy", Unseen);
+    check(of(0, |facts| facts.cluster_size = 4), "members", Failed);
     check(
         |case| {
             case.all(|facts| {
@@ -122,7 +122,7 @@ fn each_thing_that_is_wrong_is_named() {
             });
         },
         "members",
-        Warning,
+        Warned,
     );
     let runs = |text: &'static str| {
         move |case: &mut Case| {
@@ -130,45 +130,45 @@ fn each_thing_that_is_wrong_is_named() {
             case.facts(1).version_text = text.to_owned();
         }
     };
-    check(runs("10.11.19-MariaDB"), "one-version", Warning);
-    check(runs("10.11.17-MariaDB"), "one-version", Refuse);
-    check(|case| case.target = "10.11.17", "target", Refuse);
-    check(|case| case.target = "12.3.1", "target", Refuse);
-    check(|case| case.target = "11.4.9", "target", Refuse);
-    check(|case| case.direction = Direction::Back, "target", Refuse);
-    check(global(0, "innodb_fast_shutdown", "2"), "clean-shutdown", Refuse);
-    check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Refuse);
-    check(|case| case.around.has_balancer = false, "no-balancer", Refuse);
-    check(|case| case.around.balancer_trouble.push("It is gone.".into()), "load-balancer", Refuse);
-    check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Refuse);
-    check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unknown);
-    check(|case| case.around.backup_age = None, "backup", Warning);
-    check(|case| case.around.backup_age = Some(Ok(90_000)), "backup", Refuse);
-    check(|case| case.around.backup_age = Some(Err("no file".into())), "backup", Unknown);
-    check(|case| case.around.min_serving = 3, "quorum", Refuse);
-    check(|_| {}, "quorum", Pass);
-    check(|case| case.around.free_bytes = [("n2".to_owned(), 1 << 20)].into(), "disk-space", Refuse);
-    check(|case| drop(case.around.host_trouble.insert("n2".into(), "ssh: refused".into())), "hosts", Unknown);
+    check(runs("10.11.19-MariaDB"), "one-version", Warned);
+    check(runs("10.11.17-MariaDB"), "one-version", Failed);
+    check(|case| case.target = "10.11.17", "target", Failed);
+    check(|case| case.target = "12.3.1", "target", Failed);
+    check(|case| case.target = "11.4.9", "target", Failed);
+    check(|case| case.direction = Direction::Back, "target", Failed);
+    check(global(0, "innodb_fast_shutdown", "2"), "clean-shutdown", Failed);
+    check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
+    check(|case| case.around.has_balancer = false, "no-balancer", Failed);
+    check(|case| case.around.balancer_trouble.push("It is gone.".into()), "load-balancer", Failed);
+    check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Failed);
+    check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unseen);
+    check(|case| case.around.backup_age = None, "backup", Warned);
+    check(|case| case.around.backup_age = Some(Ok(90_000)), "backup", Failed);
+    check(|case| case.around.backup_age = Some(Err("no file".into())), "backup", Unseen);
+    check(|case| case.around.min_serving = 3, "quorum", Failed);
+    check(|_| {}, "quorum", Passed);
+    check(|case| case.around.free_bytes = [("n2".to_owned(), 1 << 20)].into(), "disk-space", Failed);
+    check(|case| drop(case.around.host_trouble.insert("n2".into(), "ssh: refused".into())), "hosts", Unseen);
 }
 
 #[test]
 fn what_the_packages_offer_is_read_or_said_to_be_unreadable() {
-    use Finding::{Pass, Unknown, Warning};
+    use Verdict::{Passed, Unseen, Warned};
     let offer = |text: &'static str| {
         move |case: &mut Case| case.around.offered = ["n1", "n2"].map(|name| (name.to_owned(), text.to_owned())).into()
     };
     for (text, expected) in [
-        ("1:10.11.19-0+deb12u1", Pass),
-        ("10.11.19", Pass),
-        ("1:10.11.19-0+deb12u2", Warning),
-        ("1:10.11.20-0+deb12u1", Warning),
-        ("(none)", Unknown),
-        ("", Unknown),
-        ("%10.11.19", Unknown),
+        ("1:10.11.19-0+deb12u1", Passed),
+        ("10.11.19", Passed),
+        ("1:10.11.19-0+deb12u2", Warned),
+        ("1:10.11.20-0+deb12u1", Warned),
+        ("(none)", Unseen),
+        ("", Unseen),
+        ("%10.11.19", Unseen),
     ] {
         let plan = check(offer(text), "packages-offer-it", expected);
         let said = crate::upgrade::human(&plan);
-        assert_eq!(said.contains("The packages offer 1:10.11.19-0+deb12u1."), expected == Pass, "{said}");
+        assert_eq!(said.contains("The packages offer 1:10.11.19-0+deb12u1."), expected == Passed, "{said}");
     }
 }
 
@@ -186,7 +186,7 @@ fn a_release_or_a_package_of_the_same_numbers_is_not_taken_for_another() {
         ("10.6.20-16-MariaDB-enterprise-log", "10.6.20-17"),
         ("10.11.19-MariaDB-0+deb12u1-log", "1:10.11.19-0+deb12u2"),
     ] {
-        let plan = check(on(reported, target), "package-revision", Finding::Pass);
+        let plan = check(on(reported, target), "package-revision", Verdict::Passed);
         assert_eq!(turns(&plan), all, "{target}");
     }
     // They are seen to agree, or the three numbers are all that was asked for.
@@ -195,23 +195,23 @@ fn a_release_or_a_package_of_the_same_numbers_is_not_taken_for_another() {
         ("10.11.19-MariaDB-0+deb12u1-log", "1:10.11.19-0+deb12u1"),
         ("10.11.19-MariaDB-log", "10.11.19"),
     ] {
-        let plan = check(on(reported, target), "package-revision", Finding::Pass);
+        let plan = check(on(reported, target), "package-revision", Verdict::Passed);
         assert!(plan.is_done(), "{target}");
         assert!(crate::upgrade::human(&plan).contains("Nothing to do"), "{target}");
     }
     // It is not known, and the plan does not claim that nothing is to be done.
-    let unsure = check(on("10.11.19-MariaDB-log", "10.11.19-1.el9"), "package-revision", Finding::Unknown);
+    let unsure = check(on("10.11.19-MariaDB-log", "10.11.19-1.el9"), "package-revision", Verdict::Unseen);
     let said = crate::upgrade::human(&unsure);
     assert!(said.contains("--accept package-revision") && !said.contains("Nothing to do"), "{said}");
     let mut case = case();
     on("10.11.19-MariaDB-log", "10.11.19-1.el9")(&mut case);
     let target = Target::parse(case.target).unwrap();
     let accepted = make(&case.nodes, &case.around, &target, case.direction, &["package-revision".to_owned()]);
-    assert_eq!((turns(&accepted), accepted.verdict()), (all.into(), Finding::Warning));
+    assert_eq!((turns(&accepted), accepted.verdict()), (all.into(), Verdict::Warned));
     // Beside nodes that are still to be upgraded it does not stand in the way.
     case.nodes[1] = node("n2", "10.11.18-MariaDB-log");
     let plan = plan(&case);
-    assert_eq!((turns(&plan)[2].clone(), plan.verdict()), (("n2".to_owned(), Step::Check), Finding::Warning));
+    assert_eq!((turns(&plan)[2].clone(), plan.verdict()), (("n2".to_owned(), Step::Check), Verdict::Warned));
 }
 
 #[test]
@@ -226,12 +226,12 @@ fn a_node_that_a_balancer_cannot_let_go_of_comes_last() {
 #[test]
 fn a_node_that_was_out_of_service_is_not_expected_back() {
     let out = |case: &mut Case| drop(case.around.out_of_service.insert("n2".into(), vec!["reports".into()]));
-    check(out, "in-service", Finding::Refuse);
+    check(out, "in-service", Verdict::Failed);
     let with_fewer = |case: &mut Case| {
         out(case);
         case.around.min_serving = 1;
     };
-    let planned = check(with_fewer, "in-service", Finding::Warning);
+    let planned = check(with_fewer, "in-service", Verdict::Warned);
     let n2 = planned.nodes.iter().find(|node| node.name == "n2").unwrap();
     assert_eq!(n2.out_of_service, ["reports"]);
     assert!(planned.found_out_of("reports", "n2") && !planned.found_out_of("galera", "n2"));
@@ -242,7 +242,7 @@ fn a_node_that_was_out_of_service_is_not_expected_back() {
             case.around.half_done = vec!["n2".into()];
         },
         "in-service",
-        Finding::Pass,
+        Verdict::Passed,
     );
     assert!(plan.nodes[0].name == "n2" && plan.nodes[0].out_of_service.is_empty(), "{plan:?}");
 }
@@ -253,14 +253,14 @@ fn commands_that_reach_another_nodes_host_are_refused() {
         case.around.host_names.insert("n1".into(), "N2.example".into());
         case.around.host_names.insert("n2".into(), "n1".into());
     };
-    check(swap, "host-is-the-nodes", Finding::Refuse);
-    check(|case| drop(case.around.host_names.remove("n3")), "host-is-the-nodes", Finding::Warning);
-    check(|_| {}, "host-is-the-nodes", Finding::Pass);
+    check(swap, "host-is-the-nodes", Verdict::Failed);
+    check(|case| drop(case.around.host_names.remove("n3")), "host-is-the-nodes", Verdict::Warned);
+    check(|_| {}, "host-is-the-nodes", Verdict::Passed);
 }
 
 #[test]
 fn a_quick_join_is_told_from_a_slow_one() {
-    let plan = check(|_| {}, "join-stall", Finding::Warning);
+    let plan = check(|_| {}, "join-stall", Verdict::Warned);
     assert!(crate::upgrade::human(&plan).contains("up to about 3.5 s"));
     let quick = |case: &mut Case| {
         case.all(|facts| {
@@ -271,30 +271,30 @@ fn a_quick_join_is_told_from_a_slow_one() {
             ]);
         });
     };
-    check(quick, "join-stall", Finding::Pass);
+    check(quick, "join-stall", Verdict::Passed);
     let evicts = |case: &mut Case, evict: &str| {
         (case.around.quick_timers, case.around.start_takes_join_options) = (true, true);
         case.facts(0).provider_options.insert("evs.auto_evict".to_owned(), evict.to_owned());
     };
-    check(|case| evicts(case, "0"), "join-stall", Finding::Pass);
+    check(|case| evicts(case, "0"), "join-stall", Verdict::Passed);
     // Where late members are put out, the timers are left alone.
-    check(|case| evicts(case, "5"), "join-stall", Finding::Warning);
+    check(|case| evicts(case, "5"), "join-stall", Verdict::Warned);
     // The running nodes alone are not enough: the one that comes back has timers of its own.
-    let plan = check(|case| case.around.quick_timers = true, "join-stall", Finding::Warning);
+    let plan = check(|case| case.around.quick_timers = true, "join-stall", Verdict::Warned);
     assert!(crate::upgrade::human(&plan).contains("{join_options}"));
 }
 
 #[test]
 fn a_full_transfer_is_announced_and_refused_where_it_cannot_work() {
     let busy = |case: &mut Case| case.all(|facts| facts.rates.received_bytes = 5e6);
-    let plan = check(busy, "incremental-transfer", Finding::Warning);
+    let plan = check(busy, "incremental-transfer", Verdict::Warned);
     assert!(plan.nodes.iter().all(|node| node.transfer == TransferForecast::Full));
     assert!(crate::upgrade::human(&plan).contains("FULL TRANSFER expected for n1, n2, n3"));
     let over = |case: &mut Case| {
         busy(case);
         case.all(|facts| facts.version = crate::sql::ServerVersion::new(10, 6, 20));
     };
-    check(over, "incremental-transfer", Finding::Refuse);
+    check(over, "incremental-transfer", Verdict::Failed);
 }
 
 #[test]
@@ -308,9 +308,9 @@ fn the_way_back_is_closed_by_the_providers_protocol() {
             case.all(|facts| facts.group_protocol = Some(protocol));
         }
     };
-    check(back(5), "provider", Finding::Refuse);
+    check(back(5), "provider", Verdict::Failed);
     // One node still has the earlier provider, so the group has not moved up.
-    check(back(3), "provider", Finding::Pass);
+    check(back(3), "provider", Verdict::Passed);
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn a_half_done_upgrade_is_gone_on_with() {
     case.all(|facts| facts.cluster_size = 2);
     case.around.half_done = vec!["n2".into()];
     let plan = plan(&case);
-    assert_eq!(plan.verdict(), Finding::Warning, "{}", crate::upgrade::human(&plan));
+    assert_eq!(plan.verdict(), Verdict::Warned, "{}", crate::upgrade::human(&plan));
     assert_eq!(
         turns(&plan),
         [("n2".to_owned(), Step::Stop), ("n3".to_owned(), Step::Join), ("n1".to_owned(), Step::Check)]
