@@ -17,6 +17,7 @@
 
 // Core.
 pub mod ddl;
+pub mod event;
 pub mod failure;
 pub mod lint;
 pub mod migration;

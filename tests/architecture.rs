@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// Plain data and functions: no files, network, clock, environment or printing.
 const CORE: &[&str] =
-    &["ddl", "failure", "lint", "migration", "plan", "queries", "report", "run", "sql", "upgrade", "verify"];
+    &["ddl", "event", "failure", "lint", "migration", "plan", "queries", "report", "run", "sql", "upgrade", "verify"];
 
 /// Each ignorant of the others. All of them may read `config`'s types, and speak through `wire`.
 const EDGES: &[&str] = &["balancer", "cluster", "config", "endpoint", "host", "sandbox", "wire"];

@@ -41,8 +41,6 @@ pub struct Emptied {
 /// What is reported while a node is being emptied, each time that a count changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Time since the drain.
-    pub after: Duration,
     /// Sessions by the balancers' count, where they can count.
     pub sessions: Option<u64>,
     /// Clients in the node's process list.
@@ -91,7 +89,7 @@ impl Fleet {
             shut &= watch.holds;
             let counts = (watch.sessions, there.len());
             if reported.replace(counts) != Some(counts) {
-                progress(Progress { after: now, sessions: watch.sessions, clients: there.len() });
+                progress(Progress { sessions: watch.sessions, clients: there.len() });
             }
             match proof.look(now, &watch, &there) {
                 Next::Empty => {

@@ -56,6 +56,16 @@ impl Error {
         self
     }
 
+    /// What is left behind and what helps, a sentence each.
+    pub(crate) fn advice(self) -> Vec<String> {
+        self.left.into_iter().map(|left| format!("Left behind: {left}")).chain(self.hints).collect()
+    }
+
+    /// The message with its hints, in one text.
+    pub(crate) fn with_hints(&self) -> String {
+        self.hints.iter().fold(self.to_string(), |text, hint| format!("{text} {hint}"))
+    }
+
     /// The exit code of a command that ends with this error before it has changed anything else.
     pub fn code(&self) -> ExitCode {
         match self.trouble {
@@ -78,9 +88,19 @@ impl std::error::Error for Error {}
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let mut failure = Self::new(error.code(), error.to_string());
-        failure.hints.extend(error.left.iter().map(|left| format!("Left behind: {left}")));
-        failure.hints.extend(error.hints);
-        failure.next(if error.trouble == Trouble::Settings { "schema balancer check" } else { "schema status" })
+        let next = if error.trouble == Trouble::Settings { "schema balancer check" } else { "schema status" };
+        let failure = Self::new(error.code(), error.to_string()).next(next);
+        error.advice().into_iter().fold(failure, Self::hint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_balancer_advises_is_reported() {
+        let error = Error::new(Trouble::Refused, "proxy", "No.").hint("Wait.").left("n1 may be drained in proxy");
+        assert_eq!(error.advice(), ["Left behind: n1 may be drained in proxy", "Wait."]);
     }
 }

@@ -2,10 +2,9 @@
 
 use super::Global;
 use super::consent::Consent;
-use super::lines::RunFormat;
 use super::metrics::MetricsArg;
 use super::resume::{Gone, GoneNodes, NOTHING_OPEN, end};
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
 use crate::engine::{self, Way};

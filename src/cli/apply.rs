@@ -6,10 +6,9 @@ use std::path::PathBuf;
 use super::Global;
 use super::consent::{Consent, Question, this_command_with};
 use super::input::read_file;
-use super::lines::RunFormat;
 use super::metrics::MetricsArg;
 use super::planning::RequestArgs;
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
@@ -122,10 +121,10 @@ pub(super) async fn run_planned(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
-    engine::Tape::shared().checked(&planned.findings);
+    engine::Recorder::shared().checked(&planned.findings);
     let mut plan = planned.plan;
     if manner.format == RunFormat::Ndjson {
-        engine::tell_checks(&planned.findings, view);
+        engine::report_checks(&planned.findings, view);
     } else if manner.dry_run {
         super::output::print(&crate::report::plan::human(
             &plan.shown(),
@@ -154,7 +153,7 @@ pub(super) async fn run_planned(
             words: "Run this",
             option: manner.option,
         };
-        view.suspended(|| manner.consent.get(&question))?;
+        manner.consent.get(&question)?;
     }
     if !accepted && plan.destroys().next().is_some() {
         // Whoever resumes the run does not have to agree again.

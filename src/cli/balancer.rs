@@ -4,17 +4,15 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::consent::{Consent, Question};
-use super::live::{self, Live};
+use super::consent::Consent;
 use super::output::Format;
 use super::resume::Gone;
+use super::run_view::{RunFormat, RunView};
 use super::{Global, block_on, output};
 use crate::balancer::View;
 use crate::config::ConnectionArgs;
 use crate::engine::rehearsal::{Rehearsal, rehearse};
-use crate::engine::{Tape, now};
 use crate::failure::{ExitCode, Failure};
-use crate::report::run::Line;
 
 /// Rehearses a drain and return of a node, without any DDL.
 #[derive(Debug, clap::Args)]
@@ -80,42 +78,25 @@ impl From<Login> for ConnectionArgs {
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let Command::Check(check) = args.command;
     let settings = global.settings_to_change("schema balancer check", "schema status", &check.login.clone().into())?;
-    let tape = Tape::shared();
-    let watched = check.format == Format::Human && !global.quiet;
-    let live = if watched { Live::start(move || (tape.board(), now())) } else { None };
-    let mut tell = |line: Line| match line {
-        // The picture shows it.
-        Line::Progress { .. } if live.is_some() => {}
-        Line::Log(text) | Line::Progress { text, .. } if !global.quiet => output::note(&text),
-        _ => {}
-    };
+    let mut view = RunView::new(RunFormat::Human, global.quiet);
     let agree = |node: &str, cluster: &str| {
-        let _paused = live.as_ref().map(|_| live::pause());
-        check.consent.get(&Question {
-            page: &|_| format!("Node {node} is taken out of service for some seconds, and put back."),
-            cluster,
-            destroys: Vec::new(),
-            accepted: false,
-            words: "Do this",
-            option: "--yes",
-        })
+        let page = format!("Node {node} is taken out of service for some seconds, and put back.");
+        check.consent.get_for(&page, cluster, "Do this")
     };
-    let seen = block_on(rehearse(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut tell));
-    drop(live);
-    let seen = seen?;
-    match check.format {
-        Format::Human => output::print(&page(&seen))?,
-        Format::Json => {
-            let mut value = serde_json::json!({ "v": 1 });
-            if let (Some(into), Ok(serde_json::Value::Object(of))) =
-                (value.as_object_mut(), serde_json::to_value(&seen))
-            {
-                into.extend(of);
-            }
-            output::print_json(&value)?;
-        }
+    let seen = block_on(rehearse(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
+    view.clear();
+    match (check.format, &seen?) {
+        (Format::Human, seen) => output::print(&page(seen))?,
+        (Format::Json, seen) => output::print_json(&RehearsalJson { v: 1, seen })?,
     }
     Ok(ExitCode::Done)
+}
+
+#[derive(serde::Serialize)]
+struct RehearsalJson<'a> {
+    v: u32,
+    #[serde(flatten)]
+    seen: &'a Rehearsal,
 }
 
 fn page(seen: &Rehearsal) -> String {

@@ -34,6 +34,12 @@ pub(super) struct Question<'a> {
 }
 
 impl Consent {
+    /// Asks whether to do something that destroys no data. `words` is the question without its end.
+    pub(super) fn get_for(self, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
+        let page = &|_| page.to_owned();
+        self.get(&Question { page, cluster, destroys: Vec::new(), accepted: false, words, option: "--yes" })
+    }
+
     /// Asks on the terminal, also where standard input is a pipe. Without a terminal the command goes on, unless it would
     /// destroy data.
     ///
@@ -43,6 +49,7 @@ impl Consent {
         if self.yes {
             return Ok(());
         }
+        let _paused = super::live::pause();
         match Terminal::open() {
             Some(mut terminal) => {
                 if terminal.asks(question) {

@@ -8,9 +8,8 @@ mod track;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::lines::RunFormat;
 use super::report::story;
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use super::sandbox::describe;
 use super::{Global, output, screen};
 use crate::cluster::Connector;

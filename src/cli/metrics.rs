@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::output;
-use crate::engine::{Tape, now};
+use crate::engine::{Recorder, now};
 use crate::failure::{ExitCode, Failure};
 use crate::report::metrics::text;
 
@@ -35,8 +35,8 @@ impl MetricsArg {
             let text = format!("--metrics {}: node_exporter reads only files that end in .prom.", file.display());
             return Err(Failure::usage(text));
         }
-        let tape = Tape::shared();
-        output::save(&file, text(&tape.board(), now(), None).as_bytes(), output::Readers::All)?;
+        let recorder = Recorder::shared();
+        output::save(&file, text(&recorder.board(), now(), None).as_bytes(), output::Readers::All)?;
         let (end, ended) = channel();
         let writer = thread::spawn(move || {
             let mut code = None;
@@ -47,7 +47,7 @@ impl MetricsArg {
                     Err(RecvTimeoutError::Disconnected) => return,
                 };
                 if let Err(failure) =
-                    output::save(&file, text(&tape.board(), now(), code).as_bytes(), output::Readers::All)
+                    output::save(&file, text(&recorder.board(), now(), code).as_bytes(), output::Readers::All)
                 {
                     tracing::warn!("{}", failure.message);
                 }

@@ -1,7 +1,6 @@
 //! `schema migrate`.
 
 use std::ffi::{OsStr, OsString};
-use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::process::ExitStatusExt;
@@ -13,12 +12,11 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::Global;
 use super::consent::Consent;
-use super::lines::RunFormat;
 use super::metrics::MetricsArg;
 use super::planning::{KeepArg, MethodArg};
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
+use super::{Global, output};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Request};
@@ -113,9 +111,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     if let Some(child) = &child {
         pass_signals(child)?;
     } else {
-        view.suspended(|| {
-            let _ = writeln!(anstream::stderr(), "Listening on {}; node {}.", endpoint.address, endpoint.node().name);
-        });
+        output::note(&format!("Listening on {}; node {}.", endpoint.address, endpoint.node().name));
     }
     let code = loop {
         tokio::select! {
@@ -133,9 +129,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
                 None => break i32::from(ExitCode::Unobservable.number()),
             },
             text = migration.lost() => {
-                view.suspended(|| {
-                    let _ = writeln!(anstream::stderr(), "schema: {text} The command is ended.");
-                });
+                                    output::note(&format!("schema: {text} The command is ended."));
                 if let Some(child) = &mut child {
                     end(child).await;
                 }
@@ -150,9 +144,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
         }
     };
     if let Some(error) = migration.end(code).await {
-        view.suspended(|| {
-            let _ = writeln!(anstream::stderr(), "schema: {error}");
-        });
+        output::note(&format!("schema: {error}"));
     }
     view.clear();
     Ok(code)

@@ -12,7 +12,6 @@ mod help;
 mod history;
 mod init;
 mod input;
-mod lines;
 mod lint;
 mod live;
 mod lock;

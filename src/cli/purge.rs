@@ -2,10 +2,9 @@
 
 use super::apply::{Manner, run_planned};
 use super::consent::Consent;
-use super::lines::RunFormat;
 use super::planning::MethodArg;
 use super::restore::{named, request, unseen};
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use super::{Global, output};
 use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
@@ -97,9 +96,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {
             let names: Vec<String> = of.iter().map(|one| one.was()).collect();
             let next = names.join(" ");
-            view.suspended(|| {
-                output::note(&format!("{}: left for now, see: schema purge --dry-run {next}", text.name));
-            });
+            output::note(&format!("{}: left for now, see: schema purge --dry-run {next}", text.name));
         }
         request.texts.retain(|text| !refused.contains(&text.name));
         planned = planner::plan(&connector, &settings, &request).await?;

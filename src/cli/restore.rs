@@ -2,8 +2,7 @@
 
 use super::apply::{Manner, run_planned};
 use super::consent::Consent;
-use super::lines::RunFormat;
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use super::{Global, output, screen};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};

@@ -2,9 +2,8 @@
 
 use super::Global;
 use super::consent::{Consent, Question};
-use super::lines::RunFormat;
 use super::metrics::MetricsArg;
-use super::run_view::RunView;
+use super::run_view::{RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
 use crate::engine::{self, Signals, Way};
@@ -119,7 +118,7 @@ async fn take_over(
             words: if way == Way::Back { "Undo this" } else { "Go on" },
             option: "--yes",
         };
-        view.suspended(|| consent.get(&question))?;
+        consent.get(&question)?;
         agreed = Some(left.run);
     }
     let mut signals = Signals::listen()?;

@@ -1,14 +1,13 @@
-//! Where the events of a schema change go: lines for people, or NDJSON on stdout.
+//! Where the events of a run go: a picture or lines for people on stderr, or NDJSON on stdout.
 
-use std::io::Write;
-
-use super::lines::{Lines, RunFormat};
+use super::live::Live;
 use super::output;
-use crate::engine;
+use crate::engine::{self, Recorder, now};
+use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::report::Style;
 use crate::report::run::{Line, answer, matters, ndjson, show};
-use crate::run::{Ending, Event, EventSink, Outcome, Seconds, Stamped};
+use crate::run::Ending;
 
 /// How long a log without a picture says nothing about something that merely goes on. Seconds.
 const QUIET: f64 = 10.0;
@@ -16,26 +15,48 @@ const QUIET: f64 = 10.0;
 /// Where the words of a line begin, after its time.
 const INDENT: usize = 11;
 
+/// How a command that changes something prints what it does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum RunFormat {
+    /// For people: progress on stderr, the answer on stdout.
+    #[default]
+    Human,
+    /// One event a line on stdout, each flushed.
+    Ndjson,
+}
+
 /// Prints a run's events.
 pub(super) struct RunView {
-    lines: Lines,
+    format: RunFormat,
+    quiet: bool,
     style: Style,
+    live: Option<Live>,
+    /// The lines that stay on the terminal when the picture goes.
+    kept: Vec<String>,
     /// What was waited for last: the same is kept once.
     waited: String,
-    seconds: Option<Seconds>,
     /// When the last line was printed, in seconds since the run began.
-    spoke: f64,
+    printed: f64,
+    /// Where the time went, once a run has reported its end.
+    seconds: Option<Seconds>,
 }
 
 impl RunView {
+    /// Begins to draw the run, where stderr is a terminal.
     pub(super) fn new(format: RunFormat, quiet: bool) -> Self {
-        let lines = Lines::new(format, quiet, INDENT);
-        Self { lines, style: super::screen::of_stderr(), waited: String::new(), seconds: None, spoke: 0.0 }
+        let recorder = Recorder::shared();
+        let draws = format == RunFormat::Human && !quiet;
+        let live = if draws { Live::start(move || (recorder.board(), now())) } else { None };
+        let style = super::screen::of_stderr();
+        Self { format, quiet, style, live, kept: Vec::new(), waited: String::new(), printed: 0.0, seconds: None }
     }
 
-    /// Ends without a last word.
-    pub(super) fn clear(mut self) {
-        self.lines.leave();
+    /// The picture goes; what matters of it stays.
+    pub(super) fn clear(&mut self) {
+        self.live = None;
+        for line in self.kept.drain(..) {
+            output::note(&output::for_terminal(&std::io::stderr(), &line, INDENT));
+        }
     }
 
     /// Whether a line of this event is to stay when the picture goes.
@@ -48,70 +69,67 @@ impl RunView {
 
     /// Ends without a run: nothing was to be done.
     pub(super) fn finish_idle(mut self, text: &str) -> Result<ExitCode, Failure> {
-        match self.lines.format() {
-            RunFormat::Human => {
-                self.clear();
-                output::print(text)?;
-            }
-            RunFormat::Ndjson => engine::tell_end(Outcome::Done, text, &mut self),
+        self.clear();
+        match self.format {
+            RunFormat::Human => output::print(text)?,
+            RunFormat::Ndjson => engine::report_end(ExitCode::Done, text, &mut self),
         }
         Ok(ExitCode::Done)
     }
 
     /// Hands on what was done, or why nothing was; who reads events learns that there will be no more.
     pub(super) fn pass_on<T>(&mut self, done: Result<T, Failure>) -> Result<T, Failure> {
-        if let (RunFormat::Ndjson, Err(failure)) = (self.lines.format(), &done) {
-            engine::tell_refusal(failure, self);
-        }
-        if done.is_err() {
-            self.lines.leave();
+        if let Err(failure) = &done {
+            self.clear();
+            engine::report_refusal(failure, self);
         }
         done
     }
 
-    /// Does something that uses the terminal itself.
-    pub(super) fn suspended<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _paused = self.lines.pause();
-        work()
-    }
-
-    /// The last word, and the exit code. `command` failed before there was a run when `ending` is a failure.
+    /// Prints how a schema change ended, and returns the exit code.
     pub(super) fn finish(mut self, ending: &Ending) -> ExitCode {
-        self.lines.leave();
-        if self.lines.format() == RunFormat::Human {
-            let page = answer(ending, self.seconds.as_ref(), super::screen::of_stdout());
-            output::print_last_word(&page);
+        self.clear();
+        if self.format == RunFormat::Human {
+            output::print_last_word(&answer(ending, self.seconds.as_ref(), super::screen::of_stdout()));
         }
         ending.outcome.code()
     }
 
-    /// `at` is in seconds since the run began.
-    fn print(&mut self, line: Line, at: f64) {
-        match line {
-            // What goes on needs a line now and then, to show that it does.
-            Line::Progress { .. } if at - self.spoke < QUIET => {}
-            Line::Log(text) | Line::Progress { text, .. } => {
-                self.spoke = at;
-                output::note(&text);
-            }
+    /// Prints how an upgrade ended. Who reads events gets one `run_finished`, wherever it ended.
+    pub(super) fn finish_upgrade(mut self, ended: Result<String, Failure>) -> Result<ExitCode, Failure> {
+        self.clear();
+        match (self.format, &ended) {
+            (RunFormat::Human, Ok(report)) => output::print_last_word(report),
+            _ if self.seconds.is_some() => {}
+            (_, Ok(report)) => engine::upgrade::report_end(ExitCode::Done, report.trim(), &mut self),
+            (_, Err(failure)) => engine::upgrade::report_end(failure.code, &failure.message, &mut self),
         }
+        ended.map(|_| ExitCode::Done)
     }
 }
 
 impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
-        if let Event::RunFinished { seconds, .. } = &event.event {
-            self.seconds = Some(seconds.clone());
+        match &event.event {
+            Event::RunFinished { seconds, .. } => self.seconds = Some(seconds.clone()),
+            Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, .. } => self.seconds = Some(Seconds::default()),
+            _ => {}
         }
-        if self.lines.format() == RunFormat::Ndjson {
-            let mut out = anstream::stdout().lock();
-            let _ = out.write_all(ndjson(event).as_bytes()).and_then(|()| out.flush());
+        if self.format == RunFormat::Ndjson {
+            // A reader who has gone away misses the rest; the run goes on.
+            let _ = output::print_exactly(&ndjson(event));
             return;
         }
-        match show(event, self.style) {
-            Some(line) if self.lines.is_log() => self.print(line, event.at),
-            Some(Line::Log(text)) if self.keeps(&event.event) => self.lines.keep(text),
-            _ => {}
+        match show(event, self.style).filter(|_| !self.quiet) {
+            Some(Line::Log(text)) if self.live.is_some() && self.keeps(&event.event) => self.kept.push(text),
+            _ if self.live.is_some() => {}
+            // What goes on needs a line now and then, to show that it does.
+            Some(Line::Progress(_)) if event.at - self.printed < QUIET => {}
+            Some(Line::Log(text) | Line::Progress(text)) => {
+                self.printed = event.at;
+                output::note(&text);
+            }
+            None => {}
         }
     }
 }

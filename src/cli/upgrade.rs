@@ -1,18 +1,18 @@
 //! `schema upgrade`.
 
-use std::cell::Cell;
+use std::pin::Pin;
 
 use clap::Subcommand;
 
 use super::Global;
-use super::consent::{Consent, Question, Terminal};
-use super::lines::{Lines, RunFormat};
+use super::consent::{Consent, Terminal};
 use super::metrics::MetricsArg;
-use super::output::{self, Format, print, print_json, print_last_word};
+use super::output::{self, Format, print, print_json};
 use super::resume::Gone;
+use super::run_view::{RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
-use crate::engine::upgrade::{Confirmation, Console, EventKind, Report, UpgradeEvent, Upgrader, Wishes, status};
+use crate::engine::upgrade::{Options, Upgrader, status};
 use crate::engine::{announce, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::Verdict;
@@ -57,7 +57,7 @@ struct Destination {
 
 /// How a run behaves.
 #[derive(Debug, clap::Args)]
-struct Manner {
+struct RunArgs {
     /// Ask before each node.
     #[arg(long)]
     confirm_each: bool,
@@ -71,6 +71,10 @@ struct Manner {
     /// human: progress on stderr and a report on stdout; ndjson: one event a line on stdout.
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    connection: ConnectionArgs,
 }
 
 /// Says what an upgrade would do, and whether it may be done. Reads only.
@@ -91,22 +95,14 @@ struct Run {
     #[command(flatten)]
     destination: Destination,
     #[command(flatten)]
-    manner: Manner,
-    #[command(flatten)]
-    consent: Consent,
-    #[command(flatten)]
-    connection: ConnectionArgs,
+    run: RunArgs,
 }
 
 /// Goes on with an upgrade that stopped half-way.
 #[derive(Debug, clap::Args)]
 struct Resume {
     #[command(flatten)]
-    manner: Manner,
-    #[command(flatten)]
-    consent: Consent,
-    #[command(flatten)]
-    connection: ConnectionArgs,
+    run: RunArgs,
 }
 
 /// Says how far the newest upgrade is.
@@ -123,8 +119,8 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     super::block_on(async {
         match args.action {
             Action::Plan(plan) => make_plan(plan, global).await,
-            Action::Run(run) => start(run, global).await,
-            Action::Resume(resume) => go_on(resume, global).await,
+            Action::Run(Run { destination, run }) => upgrade(Some(destination), run, global).await,
+            Action::Resume(Resume { run }) => upgrade(None, run, global).await,
             Action::Status(status) => show_status(status, global).await,
         }
     })
@@ -136,7 +132,7 @@ async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     if args.format == Format::Human {
         output::note_open(&upgrader.open_run().await);
     }
-    let plan = upgrader.plan(&wishes(args.destination)).await?;
+    let plan = upgrader.plan(&args.destination.added_to(Options::default())).await?;
     match args.format {
         Format::Human => print(&human(&plan))?,
         Format::Json => print_json(&PlanJson { plan: &plan, verdict: plan.verdict(), done: plan.is_done() })?,
@@ -157,54 +153,33 @@ struct PlanJson<'a> {
     done: bool,
 }
 
-async fn start(args: Run, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.manner.metrics.start()?;
-    let screen = Screen::new(args.manner.format, global.quiet);
-    let ended = begin(args, global, &screen).await;
-    metrics.finish(screen.end(ended))
-}
-
-async fn begin(args: Run, global: &Global, screen: &Screen) -> Result<Report, Failure> {
-    let settings = global.settings_to_change("schema upgrade run", "schema upgrade plan", &args.connection)?;
-    announce("upgrade", &settings);
-    let mut wishes = wishes(args.destination);
-    manner(&mut wishes, &args.manner)?;
-    let mut upgrader = Upgrader::open(&settings).await?;
-    let agree = |plan: &UpgradePlan, cluster: &str| {
-        let _paused = screen.lines.pause();
-        agreed(args.consent, &human(plan), cluster, "Begin this")
-    };
-    upgrader.run(&wishes, screen, agree).await
-}
-
-fn agreed(consent: Consent, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
-    consent.get(&Question {
-        page: &|_| page.to_owned(),
-        cluster,
-        destroys: Vec::new(),
-        accepted: false,
-        words,
-        option: "--yes",
-    })
-}
-
-async fn go_on(args: Resume, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.manner.metrics.start()?;
-    let screen = Screen::new(args.manner.format, global.quiet);
-    let ended = take_up(args, global, &screen).await;
-    metrics.finish(screen.end(ended))
-}
-
-async fn take_up(args: Resume, global: &Global, screen: &Screen) -> Result<Report, Failure> {
-    let settings = global.settings_to_change("schema upgrade resume", "schema upgrade status", &args.connection)?;
-    announce("upgrade", &settings);
-    let mut wishes = Wishes::default();
-    manner(&mut wishes, &args.manner)?;
-    let agree = |run: &str, cluster: &str| {
-        let _paused = screen.lines.pause();
-        agreed(args.consent, run, cluster, "Go on with this upgrade")
-    };
-    Upgrader::open(&settings).await?.resume(&wishes, screen, agree).await
+/// Begins an upgrade to a destination, or resumes the open one.
+async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Global) -> Result<ExitCode, Failure> {
+    let metrics = args.metrics.start()?;
+    let mut view = RunView::new(args.format, global.quiet);
+    let ended = async {
+        let (command, instead) = match destination {
+            Some(_) => ("schema upgrade run", "schema upgrade plan"),
+            None => ("schema upgrade resume", "schema upgrade status"),
+        };
+        let settings = global.settings_to_change(command, instead, &args.connection)?;
+        announce("upgrade", &settings);
+        let options = args.options()?;
+        let upgrader = Upgrader::open(&settings).await?;
+        match destination {
+            Some(destination) => {
+                let agree =
+                    |plan: &UpgradePlan, cluster: &str| args.consent.get_for(&human(plan), cluster, "Begin this");
+                upgrader.run(&destination.added_to(options), &mut view, agree).await
+            }
+            None => {
+                let agree = |run: &str, cluster: &str| args.consent.get_for(run, cluster, "Go on with this upgrade");
+                upgrader.resume(&options, &mut view, agree).await
+            }
+        }
+    }
+    .await;
+    metrics.finish(view.finish_upgrade(ended))
 }
 
 async fn show_status(args: Status, global: &Global) -> Result<ExitCode, Failure> {
@@ -237,97 +212,33 @@ fn status_text(status: &serde_json::Value) -> String {
     out
 }
 
-fn wishes(destination: Destination) -> Wishes {
-    Wishes { to: destination.to, rollback: destination.rollback, accept: destination.accept, ..Wishes::default() }
-}
-
-fn manner(wishes: &mut Wishes, manner: &Manner) -> Result<(), Failure> {
-    wishes.confirm_each = manner.confirm_each;
-    wishes.gone.clone_from(&manner.gone.balancers);
-    wishes.watch = match &manner.watch {
-        Some(text) => {
-            let time = crate::config::parse_duration(text);
-            Some(time.map_err(|why| Failure::usage(format!("--watch: {why}.")))?)
-        }
-        None => None,
-    };
-    if manner.confirm_each && Terminal::open().is_none() {
-        return Err(Failure::usage("--confirm-each asks before each node, and there is no terminal to ask on."));
-    }
-    Ok(())
-}
-
-/// Prints an upgrade's events.
-struct Screen {
-    lines: Lines,
-    /// Whether the last event was reported.
-    ended: Cell<bool>,
-}
-
-impl Screen {
-    fn new(format: RunFormat, quiet: bool) -> Self {
-        Self { lines: Lines::new(format, quiet, 4), ended: Cell::new(false) }
-    }
-
-    /// Says how the command ended. A consumer of events gets this once, wherever it ended.
-    fn end(mut self, ended: Result<Report, Failure>) -> Result<ExitCode, Failure> {
-        self.lines.leave();
-        if self.lines.format() == RunFormat::Ndjson && !self.ended.get() {
-            self.tell(None, &UpgradeEvent::ended(ended.as_ref().map(|report| &*report.text)));
-        }
-        let report = ended?;
-        if self.lines.format() == RunFormat::Human {
-            print_last_word(&report.text);
-        }
-        Ok(ExitCode::Done)
+impl Destination {
+    fn added_to(self, options: Options) -> Options {
+        Options { to: self.to, rollback: self.rollback, accept: self.accept, ..options }
     }
 }
 
-impl Console for Screen {
-    fn tell(&self, run: Option<&str>, event: &UpgradeEvent) {
-        self.ended.set(self.ended.get() || matches!(event.kind, EventKind::RunFinished { .. }));
-        if self.lines.format() == RunFormat::Ndjson {
-            let line = event.json(run, &jiff::Timestamp::now().to_string());
-            // A reader who has gone away misses the rest; the upgrade goes on.
-            let _ = output::print_exactly(&format!("{}\n", crate::report::json(&line.to_string())));
-            return;
+impl RunArgs {
+    fn options(&self) -> Result<Options, Failure> {
+        let watch = self.watch.as_deref().map(crate::config::parse_duration).transpose();
+        let watch = watch.map_err(|why| Failure::usage(format!("--watch: {why}.")))?;
+        if self.confirm_each && Terminal::open().is_none() {
+            return Err(Failure::usage("--confirm-each asks before each node, and there is no terminal to ask on."));
         }
-        let node = event.node.as_deref().map_or(String::new(), |node| format!("{node}: "));
-        let line = match event.kind {
-            // How it ended is reported by the report, or by the failure.
-            EventKind::StepStarted { .. } | EventKind::Check { .. } | EventKind::RunFinished { .. } => return,
-            EventKind::Output { .. } => format!("    {node}{}", event.text),
-            _ => format!("{node}{}", event.text),
-        };
-        // The line stays when the picture goes.
-        let stays = matches!(
-            event.kind,
-            EventKind::RunStarted { .. }
-                | EventKind::Joined { .. }
-                | EventKind::Admitted
-                | EventKind::PutBack
-                | EventKind::Hint
-                | EventKind::BadLine { .. }
-                | EventKind::StepFailed { .. }
-                | EventKind::Watched { .. }
-        );
-        if self.lines.is_log() {
-            output::note(&line);
-        } else if stays {
-            self.lines.keep(line);
-        }
+        let gone = self.gone.balancers.clone();
+        Ok(Options { confirm: self.confirm_each.then_some(confirm), watch, gone, ..Options::default() })
     }
+}
 
-    fn ask(&self, question: &str) -> Confirmation {
-        let question = question.to_owned();
-        let paused = self.lines.pause();
-        // A thread of its own, which is not joined when the run ends before the answer.
-        let (answer, answered) = tokio::sync::oneshot::channel();
-        std::thread::spawn(move || answer.send(Terminal::open().is_some_and(|mut terminal| terminal.yes(&question))));
-        Box::pin(async move {
-            let answer = answered.await.unwrap_or(false);
-            drop(paused);
-            answer
-        })
-    }
+fn confirm(question: &str) -> Pin<Box<dyn Future<Output = bool>>> {
+    let question = question.to_owned();
+    let paused = super::live::pause();
+    // A thread of its own, which is not joined when the run ends before the answer.
+    let (answer, answered) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || answer.send(Terminal::open().is_some_and(|mut terminal| terminal.yes(&question))));
+    Box::pin(async move {
+        let answer = answered.await.unwrap_or(false);
+        drop(paused);
+        answer
+    })
 }

@@ -2,20 +2,23 @@
 
 use serde_json::{Value, json};
 
+use super::active_run::ActiveRun;
+use super::context::Context;
 use super::executor::Executor;
 use super::journal_writer::JournalWriter;
 use super::migrate::ToolRequest;
+use super::nodes::Nodes;
 use super::open::refuse_open;
-use super::tape::{Recorded, Tape};
 use super::{Signals, drive};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
+use crate::event::{Event, EventSink};
 use crate::failure::Failure;
 use crate::plan::{Method, Plan};
 use crate::report::track::legs;
-use crate::run::{Ending, Event, EventSink, FaultKind, Machine, Outcome, RunKind, RunPlan, State};
+use crate::run::{Ending, FaultKind, Machine, Outcome, RunKind, RunPlan, State};
 
 /// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
 /// nodes becomes the one in which they are best drained. Changes nothing.
@@ -86,30 +89,27 @@ pub(super) async fn apply_for(
         plan.nodes.sort_by_key(|node| node != client.node());
     }
     let run_plan = RunPlan::of(&plan);
-    let title = plan.title();
     let mut new = NewRun {
         kind: RunKind::Apply,
-        title: title.clone(),
+        title: plan.title(),
         plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
     };
-    let tape = Tape::for_run();
-    tape.begin(plan.nodes.clone(), legs(&plan), &settings.notify);
-    if around.is_some() {
-        tape.is_part();
-    }
-    let mut sink = Recorded { tape: tape.clone(), sink };
-    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
-    executor.request = request;
-    executor.adopt(match around {
+    let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes)?, around.is_some());
+    let writer = match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
             around.begin_inner(new).await.map_err(|error| Failure::refused(format!("{error} Nothing was changed.")))?
         }
         None => JournalWriter::begin(connector, settings, new).await?,
-    });
-    executor.watch(tape).await;
+    };
+    let mut run = ActiveRun::new(connector, fleet, writer, sink);
+    run.record(plan.nodes.clone(), legs(&plan), &settings.notify).await;
+    if is_part {
+        run.reporter.recorder.is_part();
+    }
+    let executor = Executor::new(Context { request, ..Context::new(run, &plan, nodes) });
     let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
-    Ok(go(executor, machine, "apply", title, Vec::new(), signals).await)
+    Ok(go(executor, machine, "apply", Vec::new(), signals).await)
 }
 
 /// Drives a run to its end, and writes down how it ended. `left` is what was left to do of one that was taken over.
@@ -117,26 +117,21 @@ pub(super) async fn go(
     mut executor: Executor<'_>,
     mut machine: Machine,
     command: &'static str,
-    title: String,
     left: Vec<String>,
     signals: &mut Signals,
 ) -> Ending {
-    let started = Event::RunStarted {
-        command,
-        title,
-        statements: executor.plan.statements.len(),
-        passes: executor.plan.passes.len(),
-        nodes: executor.plan.nodes.clone(),
-    };
-    executor.tell(started);
+    let plan = executor.cx.plan;
+    let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
+    executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
     // A user who was not prompted has not seen what is left to do.
     for statement in left {
-        executor.hint(format!("left to do: {statement}"));
+        executor.cx.hint(format!("left to do: {statement}"));
     }
     let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
-    executor.seconds.total = executor.reporter.elapsed();
+    let Executor { mut cx, turns, .. } = executor;
+    cx.seconds.total = cx.run.reporter.elapsed();
     let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
-    let ToolRequest { takes_errors, is_half_way, .. } = executor.request;
+    let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
     if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
@@ -147,28 +142,26 @@ pub(super) async fn go(
         "text": ending.text,
         "node": stopped_at,
         "left": ending.left,
-        "seconds": executor.seconds,
-        "measured": executor.reporter.measured,
+        "seconds": cx.seconds,
+        "measured": cx.measured,
     });
-    let body = drive::body(machine.state(), &executor.roll.rotation);
-    if let Some(mut writer) = executor.writer.take() {
-        let written = match writer.write("end", &body).await {
-            Ok(()) => writer.finish(ending.outcome.into(), &summary).await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = written {
-            // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
-            ending.left.push(format!("The end of the run is not in the journal. {error}"));
-        }
+    let body = drive::body(machine.state(), &turns.out);
+    let written = match cx.run.writer.write("end", &body).await {
+        Ok(()) => cx.run.writer.finish(ending.outcome.into(), &summary).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = written {
+        // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
+        ending.left.push(format!("The end of the run is not in the journal. {error}"));
     }
     let finished = Event::RunFinished {
         outcome: ending.outcome,
         exit_code: ending.outcome.code().number(),
         text: ending.text.clone(),
         left: ending.left.clone(),
-        seconds: executor.seconds.clone(),
+        seconds: cx.seconds.clone(),
     };
-    executor.tell(finished);
-    executor.close_sessions().await;
+    cx.report(finished);
+    cx.close_sessions().await;
     ending
 }

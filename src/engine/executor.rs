@@ -1,153 +1,87 @@
-//! Everything that the actions of a run work with. Each action has its part in a file of its own, and none of these calls back
-//! one that calls it: `drive` and `survey` are at the top, `nodes` and `events` at the bottom.
+//! Hands each action of the machine to its driver.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::events::Reporter;
-use super::journal_writer::JournalWriter;
-use super::migrate::ToolRequest;
-use super::nodes::Nodes;
-use super::sampler::Sampler;
-use super::tape::Tape;
-use super::trial::AS_SENT;
-use super::under_way::Roll;
-use crate::balancer::Fleet;
-use crate::cluster::{ClusterError, Connector, Session, quote_name};
-use crate::plan::facts::TableName;
-use crate::plan::{Plan, PlannedStatement};
-use crate::run::{Direction, Event, EventSink, Fault, FaultKind, Seconds};
+use tokio::time::sleep;
 
-/// What a run works with.
+use super::context::Context;
+use super::method::rsu::Rsu;
+use super::method::{copy, rows, toi};
+use super::signals::Stop;
+use super::survey::{self, Surveyor};
+use super::turn::{self, Turns};
+use super::{blockers, guards, vet, window};
+use crate::run::{Action, Answer, Extent, Goal, State};
+
+/// The context of a run, and the drivers that keep something from one action to the next.
 pub(super) struct Executor<'a> {
-    pub(super) plan: Plan,
-    pub(super) nodes: Nodes,
-    pub(super) fleet: Fleet,
-    pub(super) reporter: Reporter<'a>,
-    pub(super) seconds: Seconds,
-    /// The journal's writer; `None` until something is about to be changed.
-    pub(super) writer: Option<JournalWriter>,
-    /// Samples the cluster's health meanwhile.
-    pub(super) sampler: Option<Sampler>,
-    pub(super) request: ToolRequest,
-    pub(super) roll: Roll,
-    /// The tables of which it was said that somebody else has changed them.
-    pub(super) changed: BTreeSet<TableName>,
+    pub(super) cx: Context<'a>,
+    pub(super) turns: Turns,
+    pub(super) rsu: Rsu,
+    surveyor: Surveyor,
 }
 
 impl<'a> Executor<'a> {
-    pub(super) fn new(
-        connector: Connector,
-        fleet: Fleet,
-        plan: Plan,
-        sink: &'a mut dyn EventSink,
-    ) -> Result<Self, ClusterError> {
-        Ok(Self {
-            nodes: Nodes::new(connector, &plan.nodes)?,
-            plan,
-            fleet,
-            reporter: Reporter::new(sink),
-            seconds: Seconds::default(),
-            writer: None,
-            sampler: None,
-            request: ToolRequest::default(),
-            roll: Roll::default(),
-            changed: BTreeSet::new(),
-        })
+    pub(super) fn new(cx: Context<'a>) -> Self {
+        Self { cx, turns: Turns::default(), rsu: Rsu::default(), surveyor: Surveyor::default() }
     }
 
-    /// The run has an id from now on.
-    pub(super) fn adopt(&mut self, writer: JournalWriter) {
-        writer.run().clone_into(&mut self.reporter.run);
-        self.fleet.ask_before_repairs(writer.permit());
-        self.writer = Some(writer);
-    }
-
-    /// The run is watched, and its events are kept.
-    pub(super) async fn watch(&mut self, tape: Tape) {
-        self.sampler = Some(Sampler::start(&self.nodes.connector, &tape));
-        if let Some(writer) = &mut self.writer {
-            writer.record(tape).await;
+    /// Does one action.
+    pub(super) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        let Self { cx, turns, rsu, surveyor } = self;
+        cx.pass = state.pass;
+        if matches!(action, Action::Vet { .. } | Action::Clear)
+            && let Some(failure) = rows_in_the_way(cx, state).await
+        {
+            return failure;
         }
-    }
-
-    /// Reports an event.
-    pub(super) fn tell(&mut self, event: Event) {
-        self.reporter.tell(event);
-    }
-
-    pub(super) fn hint(&mut self, text: impl Into<String>) {
-        self.reporter.hint(text);
-    }
-
-    /// The name of a node, for events.
-    pub(super) fn name(&self, node: usize) -> String {
-        self.nodes.name(node)
-    }
-
-    /// A session for looking at a node.
-    pub(super) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
-        self.nodes.observer(node).await
-    }
-
-    /// The statements of a pass.
-    pub(super) fn statements(&self, pass: usize) -> Vec<&PlannedStatement> {
-        self.plan.statements_of(pass)
-    }
-
-    /// A statement by its place in a pass.
-    pub(super) fn statement(&self, pass: usize, place: usize) -> Option<&PlannedStatement> {
-        self.statements(pass).get(place).copied()
-    }
-
-    /// A statement's index, what is sent for it, and what goes before it in the same session: `; USE db; SET ...`.
-    pub(super) fn text(&self, pass: usize, place: usize, direction: Direction) -> Option<(usize, String, String)> {
-        let statement = self.statement(pass, place)?;
-        let sql = match direction {
-            Direction::Forward => statement.execute.clone(),
-            Direction::Back => statement.way_back.as_ref()?.sql.clone()?,
-        };
-        if sql.is_empty() {
-            return None;
+        match *action {
+            Action::Survey => surveyor.survey(cx, turns, state).await,
+            Action::Compare { node } => survey::compare(cx, node).await,
+            Action::Pause { millis, ref why } => {
+                cx.run.reporter.waiting(why);
+                sleep(Duration::from_millis(millis)).await;
+                Answer::Done
+            }
+            Action::Vet { node } => vet::vet(cx, node).await,
+            Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+            Action::Desync { node } => turn::desync(cx, node).await,
+            Action::CatchUp { node } => turns.catch_up(cx, node).await,
+            Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
+            Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
+            Action::OpenWindow => window::open(cx, state).await,
+            Action::CloseWindow => window::close(cx, state).await,
+            Action::Guard => guards::guard(cx).await,
+            Action::Unguard => guards::unguard(cx).await,
+            Action::Shield { node } => guards::shield(cx, node, state).await,
+            Action::Begin { node, statement, direction } => {
+                rsu.begin(cx, turns, node, statement, direction, stop).await
+            }
+            Action::Release { node, statement, .. } => {
+                surveyor.rows.ask_before_the_last(cx, state, node, statement);
+                rsu.release(cx, turns, node, stop).await
+            }
+            Action::Kill { node } => rsu.kill(cx, node).await,
+            Action::Clear => blockers::wait_until_clear(cx).await,
+            Action::Toi { direction } => toi::run(cx, direction).await,
+            Action::Copy => copy::fill(cx).await,
+            Action::Swap => copy::swap(cx).await,
+            Action::Tidy => copy::tidy(cx).await,
+            Action::ChangeRows => rows::run(cx).await,
         }
-        let mut before = String::new();
-        if let Some(database) = &statement.database {
-            before.push_str(&format!("; USE {}", quote_name(database)));
-        }
-        for set in &statement.session {
-            // A comment may end the line.
-            before.push_str(&format!("\n; {}\n; {AS_SENT}", set.trim().trim_end_matches(';')));
-        }
-        Some((statement.index, sql, before))
-    }
-
-    /// Ends all sessions politely.
-    pub(super) async fn close_sessions(&mut self) {
-        if let Some(sampler) = self.sampler.take() {
-            sampler.stop().await;
-        }
-        self.nodes.leave().await;
     }
 }
 
-/// A step that was tried and failed.
-pub(super) fn failed(text: impl Into<String>) -> Fault {
-    Fault::new(FaultKind::Failed, text)
-}
-
-impl From<ClusterError> for Fault {
-    fn from(error: ClusterError) -> Self {
-        failed_by(&error, error.to_string())
+/// Before the first node gets a statement, what clients have written since the changes of rows before it is brought up to date, and
+/// what its plan could not ask the rows is asked: of a roll once its triggers are there.
+async fn rows_in_the_way(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
+    let begins = state.goal == Goal::Forward && state.all_hold(0);
+    let waits = state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards.is_some());
+    if !begins || waits {
+        return None;
+    }
+    match rows::change_again(cx).await {
+        None => vet::late_checks(cx).await,
+        failed => failed,
     }
 }
-
-/// A step that failed with an error of the server, in words of its own.
-pub(super) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
-    Fault { error: error.number(), ..failed(text) }
-}
-
-/// How long a look at a node may take while something is waited for.
-pub(super) const POLL: Duration = Duration::from_millis(10);
-/// Why a statement has no text to be sent.
-pub(super) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
-    sent. End the run with `schema abort`, and apply the rest from its file.";

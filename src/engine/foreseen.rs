@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::executor::Executor;
+use super::context::Context;
 use super::look::{Look, one_of_each};
 use super::play::is_played;
 use super::trial::on_trial;
@@ -38,77 +38,80 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     known
 }
 
-impl Executor<'_> {
-    /// Says in the survey before a pass which of its tables is not defined as the plan has it.
-    pub(super) async fn hear_definitions(&mut self, pass: usize, looks: &mut [Result<Look, ClusterError>]) {
-        let foreseen = foreseen(&self.plan, pass);
-        if foreseen.is_empty() {
-            return;
-        }
-        let scope = Scope::of_tables(foreseen.keys().cloned().collect());
-        for node in one_of_each(looks) {
-            let seen = match self.observer(node).await {
-                Ok(observer) => snapshot(observer, &scope).await,
-                Err(error) => Err(error),
-            };
-            let seen = match seen {
-                Ok(seen) => seen,
-                Err(error) => {
-                    looks[node] = Err(error);
-                    continue;
-                }
-            };
-            let other = foreseen.iter().find(|(table, (_, definition))| {
-                let now = seen.table(&table.database, &table.table).and_then(Definition::fingerprint);
-                now.as_ref() != Some(definition)
-            });
-            let Some((table, (statement, _))) = other else { continue };
-            if self.still_fits(node, pass).await.unwrap_or(false) {
-                if self.changed.insert(table.clone()) {
-                    self.hint(format!(
-                        "Somebody else has changed {table} since statement {statement}. The run goes on as long as the server takes \
-                         what is left as it was planned, which it tries on an empty copy of the table."
-                    ));
-                }
+/// Says in the survey before a pass which of its tables is not defined as the plan has it. `reported` are the tables
+/// of which it was said that somebody else has changed them.
+pub(super) async fn check_definitions(
+    cx: &mut Context<'_>,
+    reported: &mut BTreeSet<TableName>,
+    looks: &mut [Result<Look, ClusterError>],
+) {
+    let foreseen = foreseen(cx.plan, cx.pass);
+    if foreseen.is_empty() {
+        return;
+    }
+    let scope = Scope::of_tables(foreseen.keys().cloned().collect());
+    for node in one_of_each(looks) {
+        let seen = match cx.observer(node).await {
+            Ok(observer) => snapshot(observer, &scope).await,
+            Err(error) => Err(error),
+        };
+        let seen = match seen {
+            Ok(seen) => seen,
+            Err(error) => {
+                looks[node] = Err(error);
                 continue;
             }
-            if let Ok(look) = &mut looks[node] {
-                look.misfit = Some(format!(
-                    "{table} is not defined as statement {statement} leaves it, and the next statement was planned on that. \
-                     Somebody else may have changed it. End this run with `schema abort --forget`, and plan the rest again."
+        };
+        let other = foreseen.iter().find(|(table, (_, definition))| {
+            let now = seen.table(&table.database, &table.table).and_then(Definition::fingerprint);
+            now.as_ref() != Some(definition)
+        });
+        let Some((table, (statement, _))) = other else { continue };
+        if still_fits(cx, node).await.unwrap_or(false) {
+            if reported.insert(table.clone()) {
+                cx.hint(format!(
+                    "Somebody else has changed {table} since statement {statement}. The run goes on as long as the server takes \
+                     what is left as it was planned, which it tries on an empty copy of the table."
                 ));
             }
+            continue;
+        }
+        if let Ok(look) = &mut looks[node] {
+            look.misfit = Some(format!(
+                "{table} is not defined as statement {statement} leaves it, and the next statement was planned on that. \
+                 Somebody else may have changed it. End this run with `schema abort --forget`, and plan the rest again."
+            ));
         }
     }
+}
 
-    /// Whether the server takes the statements of a pass as they were planned, on empty copies of the tables as they are now.
-    /// A roll rests on more than that: whether rows can cross between two schemas.
-    async fn still_fits(&mut self, node: usize, pass: usize) -> Result<bool, ClusterError> {
-        let by_server = |pass: &Pass| matches!(pass.method, Method::Toi | Method::Rows);
-        let Some(method) = self.plan.passes.get(pass).filter(|pass| by_server(pass)).map(|pass| pass.method) else {
-            return Ok(false);
-        };
-        let statements = self.statements(pass).into_iter().cloned().collect::<Vec<_>>();
-        let mut session = on_trial(&self.nodes.connector, &self.nodes.all[node]).await?;
-        let mut profile = ServerProfile::of(session.version()?);
-        for row in session
-            .query("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('lower_case_table_names', 'sql_mode')")
-            .await?
-            .iter()
-        {
-            profile.set(&row.get::<String>(0)?, &row.get::<String>(1)?);
-        }
-        let mut twin = Twin::new(&mut session, &profile.settings).await?;
-        let fits = tried(&mut session, &mut twin, &statements, (method, profile.settings.dialect)).await;
-        twin.end(session).await?;
-        fits
+/// Whether the server takes the statements of a pass as they were planned, on empty copies of the tables as they are now.
+/// A roll rests on more than that: whether rows can cross between two schemas.
+async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError> {
+    let by_server = |pass: &Pass| matches!(pass.method, Method::Toi | Method::Rows);
+    let Some(method) = cx.plan.passes.get(cx.pass).filter(|pass| by_server(pass)).map(|pass| pass.method) else {
+        return Ok(false);
+    };
+    let statements = cx.statements();
+    let mut session = on_trial(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+    let mut profile = ServerProfile::of(session.version()?);
+    for row in session
+        .query("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('lower_case_table_names', 'sql_mode')")
+        .await?
+        .iter()
+    {
+        profile.set(&row.get::<String>(0)?, &row.get::<String>(1)?);
     }
+    let mut twin = Twin::new(&mut session, &profile.settings).await?;
+    let fits = tried(&mut session, &mut twin, &statements, (method, profile.settings.dialect)).await;
+    twin.end(session).await?;
+    fits
 }
 
 async fn tried(
     session: &mut Session,
     twin: &mut Twin,
-    statements: &[PlannedStatement],
+    statements: &[&PlannedStatement],
     (method, dialect): (Method, Dialect),
 ) -> Result<bool, ClusterError> {
     for statement in statements {

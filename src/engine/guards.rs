@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::executor::{Executor, failed};
-use super::triggers::{Log, NOT_ALLOWED};
+use super::blockers::wait_until_clear;
+use super::context::{Context, answer, failed};
+use super::method::toi;
+use super::triggers::{self, Log, NOT_ALLOWED};
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
-use crate::run::{Answer, Direction, Event, Fault, FaultKind, State};
+use crate::run::{Answer, Direction, Fault, FaultKind, State};
 
 /// How often transactions are looked at that began before the triggers.
 const LOOK: Duration = Duration::from_millis(100);
@@ -18,7 +21,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const ANY_DATE: &str = "\n; SET SESSION sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
 
 /// The triggers of any run on a node: database and name.
-pub(super) async fn triggers(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
+pub(super) async fn guard_triggers(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
     let sql = format!(
         "SELECT trigger_schema, trigger_name FROM information_schema.triggers WHERE LEFT(trigger_name, {}) \
          = '{GUARD_PREFIX}'",
@@ -31,215 +34,203 @@ pub(super) fn is_among(there: &[(String, String)], object: &GuardObject) -> bool
     there.iter().any(|(database, name)| *database == object.database && *name == object.name)
 }
 
-pub(super) fn answer(error: ClusterError) -> Answer {
-    match error.outcome_unknown() || error.is_not_ready() {
-        true => Answer::Unsure(error.to_string()),
-        false => Answer::Failed(error.into()),
+/// The guards of the pass, each with the place of its statement.
+fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
+    let statements = cx.statements();
+    statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards.as_ref()?))).collect()
+}
+
+/// Whether a node has every trigger that all need, and every one that only changed nodes can have.
+pub(super) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, bool), ClusterError> {
+    let guards = guards_of(cx);
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    let has = |triggers: &[GuardObject]| triggers.iter().all(|trigger| is_among(&there, trigger));
+    Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
+}
+
+/// Makes the triggers that name what only changed nodes have, on this node alone.
+pub(super) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
+    let done = state.nodes[node].done;
+    for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
+        let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
+        let before = before + ANY_DATE;
+        for trigger in &guards.local {
+            if let Err(error) = triggers::locally(cx, node, &before, &trigger.create, Log::Never).await {
+                return answer(error);
+            }
+        }
+    }
+    Answer::Done
+}
+
+/// Removes from a node what names a column that is about to go.
+pub(super) async fn unshield(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
+    let guards = guards_of(cx);
+    if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
+        return Ok(());
+    }
+    remove(cx, node, guards.iter().flat_map(|(_, guards)| &guards.local)).await
+}
+
+/// Removes those of these triggers that a node has.
+pub(super) async fn remove(
+    cx: &mut Context<'_>,
+    node: usize,
+    ours: impl Iterator<Item = &GuardObject>,
+) -> Result<(), ClusterError> {
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    for trigger in ours.filter(|trigger| is_among(&there, trigger)) {
+        triggers::drop_trigger(cx, node, &trigger.database, &trigger.name, Log::Never).await?;
+    }
+    Ok(())
+}
+
+/// A trigger of the pass that is still on some node, in words.
+pub(super) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
+    let guards = guards_of(cx);
+    for node in (0..cx.nodes.len()).filter(|_| !guards.is_empty()) {
+        let Ok(observer) = cx.observer(node).await else { continue };
+        let there = guard_triggers(observer).await.unwrap_or_default();
+        if let Some(left) =
+            guards.iter().flat_map(|(_, one)| one.triggers.iter().chain(&one.local)).find(|one| is_among(&there, one))
+        {
+            return Some(format!("node {} still has the trigger {}.{}", cx.name(node), left.database, left.name));
+        }
+    }
+    None
+}
+
+/// Makes the triggers of the pass on every node, and sees that every node has them.
+pub(super) async fn guard(cx: &mut Context<'_>) -> Answer {
+    let guards = guards_of(cx);
+    for (place, guards) in &guards {
+        let Some((index, _, before)) = cx.text(*place, Direction::Forward) else {
+            return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
+        };
+        for table in &guards.tables {
+            match toi::send_quietly(cx, index, table.create.clone(), &before).await {
+                Answer::Done => {}
+                other => return other,
+            }
+        }
+        let before = before + ANY_DATE;
+        for node in 0..cx.nodes.len() {
+            if let Err(error) = add_missing(cx, node, &guards.triggers, &before).await {
+                return answer(error);
+            }
+        }
+    }
+    for node in 0..cx.nodes.len() {
+        match guarded(cx, node).await {
+            Ok((true, _)) => {}
+            Ok((false, _)) => {
+                let text = format!("Node {} has not made the triggers that the others have.", cx.name(node));
+                return Answer::Failed(failed(text));
+            }
+            Err(error) => return Answer::Unsure(error.to_string()),
+        }
+    }
+    if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
+        && let Err(answer) = outlive_transactions(cx).await
+    {
+        return answer;
+    }
+    cx.report(Event::Guarded { tables: guards.iter().map(|(_, guards)| guards.table.to_string()).collect() });
+    Answer::Done
+}
+
+/// Makes those of these triggers that a node does not have.
+pub(super) async fn add_missing(
+    cx: &mut Context<'_>,
+    node: usize,
+    wanted: &[GuardObject],
+    before: &str,
+) -> Result<(), ClusterError> {
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
+        match triggers::locally(cx, node, before, &trigger.create, Log::Never).await {
+            // The account may not switch replication off.
+            Err(error) if error.code() == Some(NOT_ALLOWED) => {
+                everywhere_or(cx, trigger.create.clone(), before).await?;
+            }
+            done => done?,
+        }
+    }
+    Ok(())
+}
+
+/// Waits until no transaction is left that began before now: it may not see rows that were written before the triggers
+/// were there, and so neither would they.
+async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
+    let deadline = Instant::now() + cx.plan.policy.drain_timeout;
+    for node in 0..cx.nodes.len() {
+        let observer = cx.observer(node).await.map_err(unseen)?;
+        let now: String = observer
+            .query("SELECT CAST(NOW() AS CHAR)")
+            .await
+            .and_then(|rows| rows.scalar())
+            .map_err(unseen)?
+            .unwrap_or_default();
+        let older = format!(
+            "SELECT CAST(MIN(trx_mysql_thread_id) AS CHAR) FROM information_schema.innodb_trx JOIN \
+             information_schema.processlist ON id = trx_mysql_thread_id WHERE trx_started < '{now}' AND user <> 'system user' \
+             AND id <> CONNECTION_ID()"
+        );
+        loop {
+            let observer = cx.observer(node).await.map_err(unseen)?;
+            let found: Option<Option<String>> =
+                observer.query(&older).await.and_then(|rows| rows.scalar()).map_err(unseen)?;
+            let Some(thread) = found.flatten() else { break };
+            if Instant::now() > deadline {
+                let text = format!(
+                    "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
+                    cx.name(node)
+                );
+                return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+            }
+            cx.run.reporter.waiting("Transactions that began before the triggers were there may end first.");
+            sleep(LOOK).await;
+        }
+    }
+    Ok(())
+}
+
+/// Removes the triggers of the pass from every node, and then the tables that they write to.
+pub(super) async fn unguard(cx: &mut Context<'_>) -> Answer {
+    // Whoever would hold the statements up is waited for: clients would wait with them.
+    match wait_until_clear(cx).await {
+        Answer::Done => {}
+        other => return other,
+    }
+    let guards = guards_of(cx);
+    match remove_guards(cx, &guards).await {
+        Ok(()) => {
+            let tables = guards.iter().map(|(_, guards)| guards.table.to_string()).collect();
+            cx.report(Event::Unguarded { tables });
+            Answer::Done
+        }
+        Err(error) => answer(error),
     }
 }
 
-impl Executor<'_> {
-    /// The guards of a pass, each with the place of its statement.
-    fn guards_of(&self, pass: usize) -> Vec<(usize, TableGuards)> {
-        let statements = self.statements(pass);
-        statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards.clone()?))).collect()
+async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -> Result<(), ClusterError> {
+    for node in 0..cx.nodes.len() {
+        let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
+        remove(cx, node, ours).await?;
     }
-
-    /// Whether a node has every trigger that all need, and every one that only changed nodes can have.
-    pub(super) async fn guarded(&mut self, node: usize, pass: usize) -> Result<(bool, bool), ClusterError> {
-        let guards = self.guards_of(pass);
-        let there = triggers(self.observer(node).await?).await?;
-        let has = |triggers: &[GuardObject]| triggers.iter().all(|trigger| is_among(&there, trigger));
-        Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
+    for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
+        let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
+        everywhere_or(cx, drop, "").await?;
     }
+    Ok(())
+}
 
-    /// Makes the triggers that name what only changed nodes have, on this node alone.
-    pub(super) async fn shield(&mut self, node: usize, state: &State) -> Answer {
-        let done = state.nodes[node].done;
-        for (place, guards) in self.guards_of(state.pass).into_iter().filter(|(place, _)| *place < done) {
-            let before =
-                self.text(state.pass, place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
-            let before = before + ANY_DATE;
-            for trigger in &guards.local {
-                if let Err(error) = self.locally(node, &before, &trigger.create, Log::Never).await {
-                    return answer(error);
-                }
-            }
-        }
-        Answer::Done
-    }
-
-    /// Removes from a node what names a column that is about to go.
-    pub(super) async fn unshield(&mut self, node: usize, pass: usize) -> Result<(), ClusterError> {
-        let guards = self.guards_of(pass);
-        if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
-            return Ok(());
-        }
-        self.remove(node, guards.iter().flat_map(|(_, guards)| &guards.local)).await
-    }
-
-    /// Removes those of these triggers that a node has.
-    pub(super) async fn remove(
-        &mut self,
-        node: usize,
-        ours: impl Iterator<Item = &GuardObject>,
-    ) -> Result<(), ClusterError> {
-        let there = triggers(self.observer(node).await?).await?;
-        for trigger in ours.filter(|trigger| is_among(&there, trigger)) {
-            self.drop_trigger(node, &trigger.database, &trigger.name, Log::Never).await?;
-        }
-        Ok(())
-    }
-
-    /// A trigger of the pass that is still on some node, in words.
-    pub(super) async fn guards_left(&mut self, pass: usize) -> Option<String> {
-        let guards = self.guards_of(pass);
-        for node in (0..self.nodes.len()).filter(|_| !guards.is_empty()) {
-            let Ok(observer) = self.observer(node).await else { continue };
-            let there = triggers(observer).await.unwrap_or_default();
-            if let Some(left) = guards
-                .iter()
-                .flat_map(|(_, one)| one.triggers.iter().chain(&one.local))
-                .find(|one| is_among(&there, one))
-            {
-                return Some(format!("node {} still has the trigger {}.{}", self.name(node), left.database, left.name));
-            }
-        }
-        None
-    }
-
-    /// Makes the triggers of the pass on every node, and sees that every node has them.
-    pub(super) async fn guard(&mut self, pass: usize) -> Answer {
-        let guards = self.guards_of(pass);
-        for (place, guards) in &guards {
-            let Some((index, _, before)) = self.text(pass, *place, Direction::Forward) else {
-                return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
-            };
-            for table in &guards.tables {
-                match self.deliver(index, table.create.clone(), &before, None, false).await {
-                    Answer::Done => {}
-                    other => return other,
-                }
-            }
-            let before = before + ANY_DATE;
-            for node in 0..self.nodes.len() {
-                if let Err(error) = self.add_missing(node, &guards.triggers, &before).await {
-                    return answer(error);
-                }
-            }
-        }
-        for node in 0..self.nodes.len() {
-            match self.guarded(node, pass).await {
-                Ok((true, _)) => {}
-                Ok((false, _)) => {
-                    let text = format!("Node {} has not made the triggers that the others have.", self.name(node));
-                    return Answer::Failed(failed(text));
-                }
-                Err(error) => return Answer::Unsure(error.to_string()),
-            }
-        }
-        if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
-            && let Err(answer) = self.outlive_transactions().await
-        {
-            return answer;
-        }
-        self.tell(Event::Guarded { tables: guards.iter().map(|(_, guards)| guards.table.to_string()).collect() });
-        Answer::Done
-    }
-
-    /// Makes those of these triggers that a node does not have.
-    pub(super) async fn add_missing(
-        &mut self,
-        node: usize,
-        wanted: &[GuardObject],
-        before: &str,
-    ) -> Result<(), ClusterError> {
-        let there = triggers(self.observer(node).await?).await?;
-        for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
-            match self.locally(node, before, &trigger.create, Log::Never).await {
-                // The account may not switch replication off.
-                Err(error) if error.code() == Some(NOT_ALLOWED) => {
-                    self.everywhere_or(trigger.create.clone(), before).await?;
-                }
-                done => done?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until no transaction is left that began before now: it may not see rows that were written before the triggers
-    /// were there, and so neither would they.
-    async fn outlive_transactions(&mut self) -> Result<(), Answer> {
-        let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
-        let deadline = Instant::now() + self.plan.policy.drain_timeout;
-        for node in 0..self.nodes.len() {
-            let observer = self.observer(node).await.map_err(unseen)?;
-            let now: String = observer
-                .query("SELECT CAST(NOW() AS CHAR)")
-                .await
-                .and_then(|rows| rows.scalar())
-                .map_err(unseen)?
-                .unwrap_or_default();
-            let older = format!(
-                "SELECT CAST(MIN(trx_mysql_thread_id) AS CHAR) FROM information_schema.innodb_trx JOIN \
-                 information_schema.processlist ON id = trx_mysql_thread_id WHERE trx_started < '{now}' AND user <> 'system user' \
-                 AND id <> CONNECTION_ID()"
-            );
-            loop {
-                let observer = self.observer(node).await.map_err(unseen)?;
-                let found: Option<Option<String>> =
-                    observer.query(&older).await.and_then(|rows| rows.scalar()).map_err(unseen)?;
-                let Some(thread) = found.flatten() else { break };
-                if Instant::now() > deadline {
-                    let text = format!(
-                        "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
-                        self.name(node)
-                    );
-                    return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
-                }
-                self.reporter.tell_waiting("Transactions that began before the triggers were there may end first.");
-                sleep(LOOK).await;
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes the triggers of the pass from every node, and then the tables that they write to.
-    pub(super) async fn unguard(&mut self, pass: usize) -> Answer {
-        // Whoever would hold the statements up is waited for: clients would wait with them.
-        match self.clear(pass).await {
-            Answer::Done => {}
-            other => return other,
-        }
-        let guards = self.guards_of(pass);
-        match self.remove_guards(&guards).await {
-            Ok(()) => {
-                let tables = guards.iter().map(|(_, guards)| guards.table.to_string()).collect();
-                self.tell(Event::Unguarded { tables });
-                Answer::Done
-            }
-            Err(error) => answer(error),
-        }
-    }
-
-    async fn remove_guards(&mut self, guards: &[(usize, TableGuards)]) -> Result<(), ClusterError> {
-        for node in 0..self.nodes.len() {
-            let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
-            self.remove(node, ours).await?;
-        }
-        for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
-            let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
-            self.everywhere_or(drop, "").await?;
-        }
-        Ok(())
-    }
-
-    /// Sends a statement to all nodes; an error where it is unknown whether it arrived.
-    async fn everywhere_or(&mut self, sql: String, before: &str) -> Result<(), ClusterError> {
-        match self.deliver(0, sql, before, None, false).await {
-            Answer::Unsure(why) => Err(ClusterError::Interrupted { node: self.name(0), why }),
-            Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
-            _ => Ok(()),
-        }
+/// Sends a statement to all nodes; an error where it is unknown whether it arrived.
+async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
+    match toi::send_quietly(cx, 0, sql, before).await {
+        Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(0), why }),
+        Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
+        _ => Ok(()),
     }
 }

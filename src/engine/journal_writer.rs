@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::open::{held, left};
-use super::tape::{Tape, waits_for};
+use super::recorder::{Recorder, waits_for};
 use crate::balancer::Permit;
 use crate::cluster::journal::{Journal, NewRun, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
@@ -81,7 +81,7 @@ enum Order {
     },
     Record {
         run: String,
-        tape: Tape,
+        recorder: Recorder,
         done: oneshot::Sender<()>,
     },
 }
@@ -206,8 +206,8 @@ impl JournalWriter {
     fn start(journal: Journal, run: String, token: u64, seq: u64) -> Self {
         let database = journal.database().to_owned();
         let (orders, inbox) = mpsc::channel(8);
-        let (tell, lost) = watch::channel(None);
-        tokio::spawn(keep(journal, token, inbox, tell));
+        let (loss, lost) = watch::channel(None);
+        tokio::spawn(keep(journal, token, inbox, loss));
         Self { run, around: None, database, token, seq, orders, lost }
     }
 
@@ -265,28 +265,20 @@ impl JournalWriter {
         self.ask(|done| Order::ChangePlan { run, plan, entry, done }).await
     }
 
-    /// What the tape holds is kept in the journal from now on, as far as that is possible. Ends when its table is there:
-    /// the run's own statements must not find that one at work.
-    pub(super) async fn record(&mut self, tape: Tape) {
-        let (done, answer) = oneshot::channel();
-        if self.orders.send(Order::Record { run: self.run.clone(), tape, done }).await.is_ok() {
-            let _ = answer.await;
-        }
+    /// What the recorder holds is kept in the journal from now on, as far as that is possible. Ends when its table is there:
+    /// the run's own statements must not find its CREATE TABLE running.
+    pub(super) async fn record(&self, recorder: Recorder) {
+        self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
     }
 
     /// Writes go through any node but this one from now on.
-    pub(crate) async fn avoid(&mut self, node: Option<&str>) {
-        let (done, answer) = oneshot::channel();
-        if self.orders.send(Order::Avoid { node: node.map(str::to_owned), done }).await.is_ok() {
-            let _ = answer.await;
-        }
+    pub(crate) async fn avoid(&self, node: Option<&str>) {
+        self.order(|done| Order::Avoid { node: node.map(str::to_owned), done }).await;
     }
 
     /// The node and the thread of the journal's session, which is no client's.
-    pub async fn thread(&mut self) -> Option<(String, u64)> {
-        let (done, answer) = oneshot::channel();
-        self.orders.send(Order::Thread { done }).await.ok()?;
-        answer.await.ok().flatten()
+    pub async fn thread(&self) -> Option<(String, u64)> {
+        self.order(|done| Order::Thread { done }).await?
     }
 
     /// Ends the run and gives the lease back.
@@ -317,14 +309,13 @@ impl JournalWriter {
     }
 
     /// Waits until the lease is lost, and returns to whom. Never ends while it is held.
-    pub async fn lost(&mut self) -> String {
-        loop {
-            if let Some(text) = self.lost.borrow_and_update().clone() {
-                return text;
-            }
-            if self.lost.changed().await.is_err() {
-                // The keeper is gone because the run is finished.
-                std::future::pending::<()>().await;
+    pub fn lost(&self) -> impl Future<Output = String> + use<> {
+        let mut lost = self.lost.clone();
+        async move {
+            match lost.wait_for(Option::is_some).await.map(|text| text.clone()) {
+                Ok(text) => text.unwrap_or_default(),
+                // The task that writes is gone because the run is finished.
+                Err(_) => std::future::pending().await,
             }
         }
     }
@@ -344,11 +335,6 @@ impl JournalWriter {
         })
     }
 
-    /// What shows that the lease is lost, for those who do not have the writer.
-    pub fn loss(&self) -> watch::Receiver<Option<String>> {
-        self.lost.clone()
-    }
-
     async fn ask(
         &mut self,
         order: impl FnOnce(oneshot::Sender<Result<(), WriteError>>) -> Order,
@@ -356,26 +342,30 @@ impl JournalWriter {
         if let Some(text) = self.lost.borrow().clone() {
             return Err(JournalError::Lost(text));
         }
-        let (done, answer) = oneshot::channel();
-        let gone = || JournalError::Unwritable("the task that writes the journal has ended".to_owned());
-        self.orders.send(order(done)).await.map_err(|_| gone())?;
-        match answer.await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(WriteError::Lost(lease))) => Err(JournalError::Lost(lost_to(&lease))),
-            Ok(Err(WriteError::Cluster(error))) => Err(JournalError::Unwritable(error.to_string())),
-            Err(_) => Err(gone()),
+        match self.order(order).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(WriteError::Lost(lease))) => Err(JournalError::Lost(lost_to(&lease))),
+            Some(Err(WriteError::Cluster(error))) => Err(JournalError::Unwritable(error.to_string())),
+            None => Err(JournalError::Unwritable("the task that writes the journal has ended".to_owned())),
         }
+    }
+
+    /// Gives the task an order and waits for its answer. `None` when the task has ended.
+    async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> Option<T> {
+        let (done, answer) = oneshot::channel();
+        self.orders.send(order(done)).await.ok()?;
+        answer.await.ok()
     }
 }
 
 /// The task that owns the journal's session.
-async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>, tell: watch::Sender<Option<String>>) {
+async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>, loss: watch::Sender<Option<String>>) {
     let mut beats = interval_at(Instant::now() + BEAT, BEAT);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut parts = interval_at(Instant::now() + KEEP, KEEP);
     parts.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // For nested runs, this is the inner run's tape.
-    let mut tape: Option<(String, Tape)> = None;
+    // For nested runs, this is the inner run's recorder.
+    let mut recorder: Option<(String, Recorder)> = None;
     // Whoever takes the run over goes on with higher numbers.
     let mut part = token << 24;
     loop {
@@ -392,9 +382,9 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                     let _ = done.send(journal.thread());
                     continue;
                 }
-                Some(Order::Record { run, tape: recording, done }) => {
+                Some(Order::Record { run, recorder: recording, done }) => {
                     match journal.create_track().await {
-                        Ok(()) => tape = Some((run, recording)),
+                        Ok(()) => recorder = Some((run, recording)),
                         Err(error) => tracing::info!("No record of the run is kept: {error}"),
                     }
                     let _ = done.send(());
@@ -418,34 +408,34 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 Some(Order::Finish { run, around: Some(around), state, summary, done }) => {
                     beats.reset();
                     let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
-                    if let Some((of, tape)) = tape.take() {
-                        let _ = timeout(LAST_PART, tape.write(&mut journal, &of, &mut part, true)).await;
+                    if let Some((of, recorder)) = recorder.take() {
+                        let _ = timeout(LAST_PART, recorder.write(&mut journal, &of, &mut part, true)).await;
                     }
                     (outcome, Some(done))
                 }
                 Some(Order::Finish { run, around: None, state, summary, done }) => {
                     let outcome = journal.finish(token, &run, state, &summary).await;
-                    if let Some((of, tape)) = &tape {
-                        let _ = timeout(LAST_PART, tape.write(&mut journal, of, &mut part, true)).await;
+                    if let Some((of, recorder)) = &recorder {
+                        let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
                     }
                     let _ = done.send(outcome);
                     journal.close().await;
                     return;
                 }
             },
-            _ = beats.tick() => match &tape {
-                Some((_, tape)) => (tape.timed(journal.beat(token)).await, None),
+            _ = beats.tick() => match &recorder {
+                Some((_, recorder)) => (recorder.timed(journal.beat(token)).await, None),
                 None => (journal.beat(token).await, None),
             },
-            _ = parts.tick(), if tape.is_some() => {
-                if let Some((of, tape)) = &tape {
-                    tape.write(&mut journal, of, &mut part, false).await;
+            _ = parts.tick(), if recorder.is_some() => {
+                if let Some((of, recorder)) = &recorder {
+                    recorder.write(&mut journal, of, &mut part, false).await;
                 }
                 continue;
             }
         };
         if let (Err(WriteError::Lost(lease)), _) = &outcome {
-            let _ = tell.send(Some(lost_to(lease)));
+            let _ = loss.send(Some(lost_to(lease)));
         }
         match outcome {
             (outcome, Some(done)) => {

@@ -1,21 +1,22 @@
 //! Brings the edges together: carries out what the run machine asks for, and owns time-outs and signals.
 //!
 //! [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the effects of one
-//! [`Machine`](crate::run::Machine) and emit [`Event`](crate::run::Event)s. [`journal_writer::JournalWriter`] is the lease and the journal
+//! [`Machine`](crate::run::Machine) and emit [`Event`](crate::event::Event)s. [`journal_writer::JournalWriter`] is the lease and the journal
 //! for whoever changes the cluster in another way.
 
+mod active_run;
 mod apply;
+mod blockers;
 pub mod calibrate;
 pub(crate) mod clients;
+mod context;
 mod drive;
-mod events;
 mod executor;
 mod fingerprint;
 mod follow;
 mod foreseen;
 mod gone;
 mod guards;
-mod in_service;
 mod in_use;
 pub mod journal_writer;
 pub mod kept;
@@ -30,18 +31,20 @@ mod open;
 mod pace;
 pub mod planner;
 mod play;
+mod recorder;
 pub(crate) mod rehearsal;
+mod rejoin;
 mod remaining;
+mod reporter;
 mod rotation;
 mod sampler;
 mod signals;
 mod survey;
 mod take_over;
-mod tape;
 mod trial;
 mod triggers;
+mod turn;
 pub(crate) mod twin;
-mod under_way;
 pub mod upgrade;
 pub mod uses;
 mod vet;
@@ -49,15 +52,15 @@ mod window;
 
 pub(crate) use apply::may_begin;
 pub use apply::{apply, balancers};
-pub(crate) use events::{tell_checks, tell_end, tell_refusal};
 pub use gone::Gone;
 pub(crate) use notify::announce;
 pub use notify::not_begun;
 pub use open::cut_off;
 pub(crate) use open::{open_run, title_of};
+pub use recorder::{Recorder, now};
 pub(crate) use remaining::remaining;
 pub use remaining::{Remaining, Way};
+pub(crate) use reporter::{report_checks, report_end, report_refusal};
 pub use sampler::COUNTERS;
 pub use signals::Signals;
 pub use take_over::{forget, take_over};
-pub use tape::{Tape, now};

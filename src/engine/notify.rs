@@ -37,7 +37,7 @@ pub fn not_begun(failure: &Failure) {
     let mut board = Board { command: command.to_owned(), title: "not begun".to_owned(), ..Board::default() };
     // With what helps: whoever reads it was not there.
     let text = failure.to_string();
-    board.finish(Outcome::of_failure(failure.code).word(), failure.code.number(), &text);
+    board.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
     send(&notify, &message(News::Finished, &board, &text));
 }
 

@@ -1,27 +1,26 @@
 //! A drain and the way back, without anything in between: what a roll would cost at the balancers.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::clients::ProcessList;
-use super::events::{NoSink, stamp};
-use super::in_service::{give_back, may_serve};
+use super::active_run::ActiveRun;
 use super::journal_writer::JournalWriter;
 use super::open::refuse_open;
-use super::sampler::Sampler;
+use super::recorder::waits_for;
+use super::reporter::report_without_run;
+use super::rotation;
 use super::signals::Signals;
-use super::tape::{Recorded, Tape, waits_for};
-use crate::balancer::{Fleet, FleetSaved, Progress, Rules, View};
+use crate::balancer::{Fleet, FleetSaved, Rules, View};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
+use crate::event::{Event, EventSink, Seconds};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults_of};
-use crate::report::run::Line;
-use crate::run::{Event, Outcome, RunKind, RunState, Seconds};
+use crate::run::{Outcome, RunKind, RunState};
 
 /// How long the empty node is held: long enough for a health check or a monitor to undo a drain.
 const HOLD: Duration = Duration::from_secs(6);
@@ -29,7 +28,7 @@ const HOLD: Duration = Duration::from_secs(6);
 const LOOK: Duration = Duration::from_millis(500);
 
 /// What a rehearsal showed.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Rehearsal {
     /// The node that was drained.
     pub node: String,
@@ -85,38 +84,6 @@ impl Rehearsal {
     }
 }
 
-/// What is kept of a rehearsal, for whoever looks at it now or later.
-struct Watch {
-    tape: Tape,
-    sampler: Sampler,
-    run: String,
-    began: tokio::time::Instant,
-}
-
-impl Watch {
-    async fn begin(connector: &Connector, writer: &mut JournalWriter, title: String) -> Self {
-        let nodes: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
-        let tape = Tape::for_run();
-        tape.begin(nodes.clone(), Vec::new(), "");
-        let sampler = Sampler::start(connector, &tape);
-        writer.record(tape.clone()).await;
-        let watch = Self { tape, sampler, run: writer.run().to_owned(), began: tokio::time::Instant::now() };
-        watch.tell(Event::RunStarted { command: "balancer check", title, statements: 0, passes: 0, nodes });
-        watch
-    }
-
-    fn tell(&self, event: Event) {
-        let mut sink = Recorded { tape: self.tape.clone(), sink: &mut NoSink };
-        stamp(&mut sink, &self.run, self.began, event);
-    }
-
-    async fn end(self, outcome: Outcome, text: String) {
-        let exit_code = outcome.code().number();
-        self.tell(Event::RunFinished { outcome, exit_code, text, left: Vec::new(), seconds: Seconds::default() });
-        self.sampler.stop().await;
-    }
-}
-
 /// Drains a node, waits until it is empty, holds it a moment and puts it back. `agree` gets the node and the cluster before
 /// anything is changed.
 ///
@@ -128,7 +95,7 @@ pub(crate) async fn rehearse(
     gone: &[String],
     settings: &Settings,
     agree: &dyn Fn(&str, &str) -> Result<(), Failure>,
-    tell: &mut dyn FnMut(Line),
+    sink: &mut dyn EventSink,
 ) -> Result<Rehearsal, Failure> {
     let connector = Connector::open(settings).await?;
     // What an earlier rehearsal has left is put back below.
@@ -137,35 +104,27 @@ pub(crate) async fn rehearse(
     if let Some(text) = fleet.consent() {
         return Err(Failure::refused(format!("There is nothing to test. {text}")));
     }
+    let nodes: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
     let node = match node {
         Some(name) => connector.node(name)?.name.clone(),
         None => {
-            let names: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
-            fleet.order(&names).await?.into_iter().next().ok_or_else(|| Failure::usage("The cluster has no nodes."))?
+            fleet.order(&nodes).await?.into_iter().next().ok_or_else(|| Failure::usage("The cluster has no nodes."))?
         }
     };
     agree(&node, &connector.cluster_name().await)?;
     let mut signals = Signals::listen()?;
     let before = fleet.check().await?;
-    put_back_what_another_left(&mut fleet, gone, &connector, settings, tell).await?;
+    put_back_what_another_left(&mut fleet, gone, &connector, settings, sink).await?;
     every_node_serves(&connector).await?;
     let title = format!("rehearsal of a drain of {node}");
-    let mut writer = JournalWriter::begin(
-        &connector,
-        settings,
-        NewRun { kind: RunKind::BalancerCheck, title: title.clone(), plan: Value::Null },
-    )
-    .await?;
-    writer.avoid(Some(&node)).await;
-    fleet.ask_before_repairs(writer.permit());
-    let watch = Watch::begin(&connector, &mut writer, title).await;
-    let outcome = match fleet.remember(&node).await {
-        Ok(saved) => {
-            there_and_back(&fleet, &connector, settings, saved, before, (&mut writer, &watch), &mut signals, tell).await
-        }
-        Err(error) => Err(error.into()),
-    };
-    let (state, ending, text) = match &outcome {
+    let new = NewRun { kind: RunKind::BalancerCheck, title: title.clone(), plan: Value::Null };
+    let mut run = ActiveRun::new(&connector, fleet, JournalWriter::begin(&connector, settings, new).await?, sink);
+    run.record(nodes.clone(), Vec::new(), "").await;
+    let command = "balancer check";
+    run.reporter.report(Event::RunStarted { command, title, statements: 0, passes: 0, nodes, target: None });
+    let seen = Rehearsal { node, before, ..Rehearsal::default() };
+    let seen = there_and_back(&mut run, Rules::from(&settings.policy), seen, &mut signals).await;
+    let (state, outcome, text) = match &seen {
         Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
         // What is left is left open, so that nobody begins a run over it.
         Err(failure) if failure.code == ExitCode::Unknown => {
@@ -173,120 +132,79 @@ pub(crate) async fn rehearse(
         }
         Err(failure) => (RunState::Undone, Outcome::Undone, failure.message.clone()),
     };
-    watch.end(ending, text.clone()).await;
-    let summary = json!({ "outcome": ending, "text": text });
-    if let Err(error) = writer.finish(state, &summary).await {
-        tell(Line::Log(format!("The end of the rehearsal is not in the journal. {error}")));
+    let summary = json!({ "outcome": outcome, "text": text });
+    let exit_code = outcome.code().number();
+    run.reporter.report(Event::RunFinished { outcome, exit_code, text, left: Vec::new(), seconds: Seconds::default() });
+    run.stop_sampling().await;
+    if let Err(error) = run.writer.finish(state, &summary).await {
+        run.reporter.hint(None, format!("The end of the rehearsal is not in the journal. {error}"));
     }
-    outcome
+    seen
 }
 
-#[expect(clippy::too_many_arguments, reason = "one walk with all that it meets")]
 async fn there_and_back(
-    fleet: &Fleet,
-    connector: &Connector,
-    settings: &Settings,
-    mut saved: FleetSaved,
-    before: Vec<View>,
-    (writer, watch): (&mut JournalWriter, &Watch),
+    run: &mut ActiveRun<'_>,
+    rules: Rules,
+    mut seen: Rehearsal,
     signals: &mut Signals,
-    tell: &mut dyn FnMut(Line),
 ) -> Result<Rehearsal, Failure> {
-    let errors_before = errors(&before);
-    write_down(writer, &saved).await?;
-    let mut seen = Rehearsal {
-        node: saved.node.clone(),
-        before,
-        drain_seconds: 0.0,
-        empty_seconds: 0.0,
-        held_seconds: 0.0,
-        admit_seconds: 0.0,
-        closed_idle: 0,
-        closed_busy: 0,
-        repaired: Vec::new(),
-        client_errors: None,
-    };
-    let mut loss = writer.loss();
-    let thread = writer.thread().await.filter(|(at, _)| *at == saved.node).map(|(_, thread)| thread);
-    let ours = thread.into_iter().chain(watch.sampler.keep_out(&saved.node)).collect();
+    let mut saved = run.fleet.remember(&seen.node).await?;
+    write_down(run, &saved).await?;
+    let lost = run.writer.lost();
     let drained = tokio::select! {
-        drained = hold_empty(fleet, connector, settings, &mut saved, (ours, writer, watch), &mut seen, tell) => drained,
+        drained = hold_empty(run, &mut saved, rules, &mut seen) => drained,
         () = signals.next() => Err(Failure::new(ExitCode::Undone, "Interrupted.")),
-        _ = loss.changed() => Err(Failure::new(ExitCode::Undone, "Another run has taken the lease.")),
+        _ = lost => Err(Failure::new(ExitCode::Undone, "Another run has taken the lease.")),
     };
-    let began = tokio::time::Instant::now();
-    let back = give_back(connector, fleet, &saved).await;
-    seen.admit_seconds = began.elapsed().as_secs_f64();
-    if back.is_ok() {
-        watch.sampler.let_in(&saved.node);
-        watch.tell(Event::Admitted { node: saved.node.clone(), seconds: seen.admit_seconds });
+    let started = Instant::now();
+    if let Err(error) = rotation::put_back(run, &saved).await {
+        let mut failure = Failure::new(ExitCode::Unknown, format!("{} is not back in service. {error}", saved.node));
+        failure.hints.extend(drained.err().map(|first| first.message));
+        failure.hints.extend(error.left.into_iter().chain(error.hints));
+        return Err(failure.next("schema balancer check"));
     }
-    match (drained, back) {
-        (Ok(()), Ok(())) => {
-            let now = fleet.check().await?;
-            seen.client_errors = errors(&now).zip(errors_before).map(|(now, then)| now.saturating_sub(then));
-            Ok(seen)
-        }
-        (Err(failure), Ok(())) => Err(failure.hint(format!("{} is back in service.", saved.node))),
-        (drained, Err(error)) => {
-            let mut failure =
-                Failure::new(ExitCode::Unknown, format!("{} is not back in service. {error}", saved.node));
-            failure.hints.extend(drained.err().map(|first| first.message));
-            failure.hints.extend(error.left.into_iter().chain(error.hints));
-            Err(failure.next("schema balancer check"))
-        }
-    }
+    seen.admit_seconds = rotation::report_admitted(run, &saved.node, started);
+    drained.map_err(|failure| failure.hint(format!("{} is back in service.", saved.node)))?;
+    let now = run.fleet.check().await?;
+    seen.client_errors = errors(&now).zip(errors(&seen.before)).map(|(now, then)| now.saturating_sub(then));
+    Ok(seen)
 }
 
 /// Drains and empties the node, and sees for a while that it stays so.
 async fn hold_empty(
-    fleet: &Fleet,
-    connector: &Connector,
-    settings: &Settings,
+    run: &mut ActiveRun<'_>,
     saved: &mut FleetSaved,
-    (ours, writer, watch): (Vec<u64>, &mut JournalWriter, &Watch),
+    rules: Rules,
     seen: &mut Rehearsal,
-    tell: &mut dyn FnMut(Line),
 ) -> Result<(), Failure> {
-    let began = tokio::time::Instant::now();
-    watch.tell(Event::DrainStarted { node: saved.node.clone() });
-    fleet.drain(saved).await?;
-    seen.drain_seconds = began.elapsed().as_secs_f64();
-    let passing = |text: String| Line::Progress { text, fraction: None };
-    tell(passing(format!("{} is drained in every balancer; waiting for its sessions to leave.", saved.node)));
-    let mut session = connector.observer(connector.node(&saved.node)?).await?;
-    let mut clients = ProcessList::new(&mut session, ours, fleet.monitors().await?);
-    let rules = Rules::from(&settings.policy);
-    let name = saved.node.clone();
-    let progress = |Progress { sessions, clients, after, .. }| {
-        watch.tell(Event::DrainProgress { node: name.clone(), clients, sessions });
-        tell(passing(format!("{:.1} s: {clients} client connection(s) on {name}.", after.as_secs_f64())));
-    };
-    let emptied = fleet.wait_until_empty(saved, &mut clients, rules, progress).await?;
-    write_down(writer, saved).await?;
+    let started = Instant::now();
+    rotation::drain(run, saved).await?;
+    seen.drain_seconds = started.elapsed().as_secs_f64();
+    let mut session = run.connector.observer(run.connector.node(&saved.node)?).await?;
+    let emptied = rotation::wait_until_empty(run, saved, Some(&mut session), Vec::new(), rules).await?;
+    session.close().await;
+    write_down(run, saved).await?;
+    rotation::report_drained(run, &saved.node, started, &emptied);
     seen.empty_seconds = emptied.took.as_secs_f64();
-    (seen.closed_idle, seen.closed_busy) = (emptied.closed_idle, emptied.closed_busy);
-    seen.repaired = emptied.repaired;
-    let closed = seen.closed_idle + seen.closed_busy;
-    watch.tell(Event::Drained { node: saved.node.clone(), seconds: seen.empty_seconds, closed });
+    (seen.closed_idle, seen.closed_busy, seen.repaired) = (emptied.closed_idle, emptied.closed_busy, emptied.repaired);
     waits_for(format!("{} stays out for {} s, to see whether something undoes the drain", saved.node, HOLD.as_secs()));
-    let held = tokio::time::Instant::now();
+    let held = Instant::now();
     while held.elapsed() < HOLD {
         tokio::time::sleep(LOOK).await;
-        let repaired = fleet.still_empty(saved).await?.repaired;
+        let repaired = run.fleet.still_empty(saved).await?.repaired;
         if !repaired.is_empty() {
-            write_down(writer, saved).await?;
+            write_down(run, saved).await?;
         }
         seen.repaired.extend(repaired);
     }
     seen.held_seconds = held.elapsed().as_secs_f64();
-    session.close().await;
     Ok(())
 }
 
 /// Writes what has to be put back into the journal, for whoever has to do it if this process dies.
-async fn write_down(writer: &mut JournalWriter, saved: &FleetSaved) -> Result<(), Failure> {
-    writer.write("drain", &json!({ "saved": saved })).await.map_err(|error| Failure::unobservable(error.to_string()))
+async fn write_down(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Failure> {
+    let written = run.writer.write("drain", &json!({ "saved": saved })).await;
+    written.map_err(|error| Failure::unobservable(error.to_string()))
 }
 
 /// A rehearsal whose process died has left its node drained, and the journal knows what was there before.
@@ -295,7 +213,7 @@ async fn put_back_what_another_left(
     gone: &[String],
     connector: &Connector,
     settings: &Settings,
-    tell: &mut dyn FnMut(Line),
+    sink: &mut dyn EventSink,
 ) -> Result<(), Failure> {
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::BalancerCheck).await? else {
         return Ok(());
@@ -307,10 +225,10 @@ async fn put_back_what_another_left(
             })?;
         fleet.give_up(gone, &[&saved])?;
         fleet.is_that_of(&saved)?;
-        may_serve(connector, &saved).await?;
+        rotation::ready(connector, &saved.node).await?;
         fleet.admit(&saved).await?;
         let text = format!("{} was left drained by an interrupted test. It is back in rotation as before.", saved.node);
-        tell(Line::Log(text));
+        report_without_run(Event::Hint { node: None, text }, sink);
     }
     writer
         .finish(RunState::Undone, &json!({"outcome": "undone"}))
@@ -342,18 +260,7 @@ mod tests {
 
     #[test]
     fn a_closed_connection_is_an_error_to_its_client() {
-        let seen = |closed_idle, client_errors| Rehearsal {
-            node: "n1".into(),
-            before: Vec::new(),
-            drain_seconds: 0.0,
-            empty_seconds: 0.0,
-            held_seconds: 0.0,
-            admit_seconds: 0.0,
-            closed_idle,
-            closed_busy: 0,
-            repaired: Vec::new(),
-            client_errors,
-        };
+        let seen = |closed_idle, client_errors| Rehearsal { closed_idle, client_errors, ..Rehearsal::default() };
         for (closed, counted, expected) in [
             (0, Some(0), "no error to a client"),
             (0, None, "do not count"),

@@ -1,238 +1,144 @@
-//! A node goes out of rotation, and comes back.
+//! A node leaves the load balancers, stays out of them, and comes back: for `apply`, `upgrade` and `balancer check` alike.
+//!
+//! The caller writes what the balancers held ([`FleetSaved`]) into its journal entries, before the drain and whenever it changes.
 
-use crate::balancer::{Error, FleetSaved, Progress, Rules, Trouble};
-use crate::run::{Answer, Event, Fault, FaultKind};
+use std::time::{Duration, Instant};
 
-use super::clients::ProcessList;
-use super::executor::{Executor, failed};
-use super::signals::Stop;
+use tokio::time::sleep;
 
-impl Executor<'_> {
-    /// Remembers what is in the balancers for a node, so that it is in the journal before it is changed.
-    pub(super) async fn remember(&mut self, node: usize) -> Result<(), Fault> {
-        let name = self.name(node);
-        if self.roll.rotation.contains_key(&name) {
-            return Ok(());
+use super::active_run::ActiveRun;
+use super::clients::{ProcessList, Unlisted};
+use super::look::provider;
+use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::event::Event;
+use crate::failure::sentence;
+
+/// How often a node is asked while it is waited for.
+const LOOK: Duration = Duration::from_millis(200);
+/// How long a node that is back may take until it is ready, where no policy says so.
+const READY_WITHIN: Duration = Duration::from_secs(15);
+
+/// Keeps new sessions away from a node. Do not drop this half-way: the outcome of an order to a balancer would be unknown.
+pub(super) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    run.writer.avoid(Some(&saved.node)).await;
+    run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
+    run.fleet.drain(saved).await
+}
+
+/// Waits until no client is left on a drained node. `session` reads its process list; without one the proof rests on what the
+/// balancers count. `aside` are threads there that are no clients. Dropping this leaves the node drained.
+pub(super) async fn wait_until_empty(
+    run: &ActiveRun<'_>,
+    saved: &mut FleetSaved,
+    session: Option<&mut Session>,
+    mut aside: Vec<u64>,
+    rules: Rules,
+) -> Result<Emptied, Error> {
+    let node = saved.node.clone();
+    let progress = |Progress { sessions, clients }| {
+        if clients > 0 {
+            run.reporter.report(Event::DrainProgress { node: node.clone(), sessions, clients });
         }
-        match self.fleet.remember(&name).await {
-            Ok(saved) => {
-                self.roll.rotation.insert(name, saved);
-                Ok(())
-            }
-            Err(error) => {
-                let kind = match error.trouble {
-                    Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
-                    _ => FaultKind::Refused,
-                };
-                Err(Fault { kind, ..self.balancer_fault(error) })
-            }
+    };
+    let emptied = match session {
+        Some(session) => {
+            aside.extend(run.writer.thread().await.filter(|(at, _)| *at == node).map(|(_, thread)| thread));
+            aside.extend(run.sampler.as_ref().and_then(|sampler| sampler.keep_out(&node)));
+            let mut clients = ProcessList::new(session, aside, run.fleet.monitors().await?);
+            run.fleet.wait_until_empty(saved, &mut clients, rules, progress).await?
+        }
+        None => run.fleet.wait_until_empty(saved, &mut Unlisted, rules, progress).await?,
+    };
+    emptied.repaired.iter().for_each(|text| run.reporter.hint(Some(&node), text));
+    Ok(emptied)
+}
+
+/// Reports that a node is empty. Returns the seconds since `started`.
+pub(super) fn report_drained(run: &ActiveRun<'_>, node: &str, started: Instant, emptied: &Emptied) -> f64 {
+    let (seconds, closed) = (started.elapsed().as_secs_f64(), emptied.closed_idle + emptied.closed_busy);
+    run.reporter.report(Event::Drained { node: node.to_owned(), seconds, closed });
+    seconds
+}
+
+/// Sets the drain again in a balancer that has lost it: a reload or a restart forgets it.
+pub(super) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved) -> Result<Watch, Error> {
+    let watch = run.fleet.watch(saved).await?;
+    if !watch.repaired.is_empty() {
+        run.drain_was_lost = true;
+        watch.repaired.iter().for_each(|text| run.reporter.hint(Some(&saved.node), text));
+        // A drain lets persistent sessions through. An empty node is closed to them as well.
+        if watch.sessions == Some(0) {
+            run.fleet.shut(saved).await?;
         }
     }
+    Ok(watch)
+}
 
-    /// A balancer's error as the run shows it: what is left behind and what helps come as hints.
-    pub(super) fn balancer_fault(&mut self, error: Error) -> Fault {
-        let fault = failed(error.to_string());
-        for hint in advice(error) {
-            self.hint(hint);
-        }
-        fault
-    }
+/// Proof that a node is ready, Synced and in the primary component. Only such a node gets clients.
+pub(super) struct Ready(());
 
-    /// Takes a node out of every balancer and proves that no client is left on it. Asked to stop, it ends between the two:
-    /// an order to a balancer is never dropped before its outcome is known.
-    pub(super) async fn drain(&mut self, node: usize, stop: &Stop) -> Answer {
-        let started = tokio::time::Instant::now();
-        let name = self.name(node);
-        let Some(saved) = self.roll.rotation.get(&name).cloned() else {
-            return Answer::Failed(failed("The balancer state of the node was not recorded."));
-        };
-        // From now on the journal goes through nodes that stay.
-        if let Some(writer) = &mut self.writer {
-            writer.avoid(Some(&name)).await;
-        }
-        let ours = self.own_sessions(&name).await;
-        let monitors = match self.fleet.monitors().await {
-            Ok(monitors) => monitors,
-            Err(error) => return Answer::Failed(self.balancer_fault(error)),
-        };
-        self.tell(Event::DrainStarted { node: name.clone() });
-        if stop.is_asked.get() {
-            return Answer::Cancelled;
-        }
-        if let Err(error) = self.fleet.drain(&saved).await {
-            return Answer::Failed(self.balancer_fault(error));
-        }
-        match self.until_empty(node, saved, ours, monitors, stop).await {
-            Ok(None) => Answer::Cancelled,
-            Ok(Some(closed)) => {
-                let seconds = started.elapsed().as_secs_f64();
-                self.seconds.drain += seconds;
-                self.tell(Event::Drained { node: name, seconds, closed });
-                Answer::Done
-            }
-            Err(fault) => Answer::Failed(fault),
-        }
-    }
+/// Why a node must not have clients now; `None` when it may.
+async fn unfit(session: &mut Session) -> Result<Option<&'static str>, ClusterError> {
+    let now = provider(session).await?;
+    Ok(match (now.primary, now.ready, now.state) {
+        (true, true, 4) => None,
+        (false, ..) => Some("it has lost the other nodes (wsrep_cluster_status)"),
+        (_, false, _) => Some("it takes no statements (wsrep_ready is OFF)"),
+        _ => Some("it is not Synced"),
+    })
+}
 
-    /// The threads on a node that are no clients: the run's own, and those of a tool that waits for it.
-    async fn own_sessions(&mut self, name: &str) -> Vec<u64> {
-        let mut ours: Vec<u64> =
-            self.request.aside.iter().filter(|(at, _)| at == name).map(|(_, thread)| *thread).collect();
-        if let Some(writer) = &mut self.writer {
-            ours.extend(writer.thread().await.filter(|(at, _)| at == name).map(|(_, thread)| thread));
-        }
-        ours.extend(self.sampler.as_ref().and_then(|sampler| sampler.keep_out(name)));
-        ours
-    }
-
-    /// Waits until no client is left on a drained node. Returns how many connections were closed; `None` where the run was asked to
-    /// stop.
-    async fn until_empty(
-        &mut self,
-        node: usize,
-        mut saved: FleetSaved,
-        ours: Vec<u64>,
-        monitors: Vec<String>,
-        stop: &Stop,
-    ) -> Result<Option<usize>, Fault> {
-        let name = self.name(node);
-        let rules = Rules::from(&self.plan.policy);
-        self.observer(node).await?;
-        let Some(mut session) = self.nodes.observers[node].take() else {
-            return Err(failed("There is no session with the node."));
+/// Waits until a node may have clients, or says why it may not. `meanwhile` runs after each look that fails.
+pub(super) async fn wait_until_ready(
+    connector: &Connector,
+    name: &str,
+    within: Duration,
+    mut meanwhile: impl AsyncFnMut(),
+) -> Result<Ready, String> {
+    let deadline = Instant::now() + within;
+    loop {
+        let look = async { connector.look(connector.node(name)?, unfit).await };
+        let why = match look.await {
+            Ok(None) => return Ok(Ready(())),
+            Ok(Some(why)) => why.to_owned(),
+            Err(error) => error.to_string(),
         };
-        let mut list = ProcessList::new(&mut session, ours, monitors);
-        let report = |Progress { sessions, clients, .. }| {
-            if clients > 0 {
-                self.reporter.tell(Event::DrainProgress { node: name.clone(), sessions, clients });
-            }
-        };
-        let outcome = tokio::select! {
-            biased;
-            () = stop.asked() => None,
-            outcome = self.fleet.wait_until_empty(&mut saved, &mut list, rules, report) => Some(outcome),
-        };
-        self.nodes.observers[node] = Some(session);
-        self.roll.rotation.insert(name, saved);
-        match outcome {
-            None => Ok(None),
-            Some(Ok(emptied)) => {
-                emptied.repaired.into_iter().for_each(|text| self.hint(text));
-                Ok(Some(emptied.closed_idle + emptied.closed_busy))
-            }
-            Some(Err(error)) => Err(self.balancer_fault(error)),
+        if Instant::now() > deadline {
+            return Err(sentence(format!("Node {name} is kept from clients: {why}")));
         }
-    }
-
-    /// A balancer that was reloaded has forgotten the drain, and sends clients to a node that answers no COMMIT. It is set again.
-    pub(super) async fn keep_drained(&mut self, node: usize) {
-        let name = self.name(node);
-        let Some(saved) = self.roll.rotation.get_mut(&name) else { return };
-        let watch = match self.fleet.watch(saved).await {
-            Ok(watch) => watch,
-            Err(error) if error.trouble == Trouble::Settings => {
-                self.roll.drain_was_lost = true;
-                if !std::mem::replace(&mut self.roll.settings_reported, true) {
-                    self.hint(format!("The configuration of a load balancer was changed: {error}"));
-                }
-                return;
-            }
-            // One that cannot be seen for a moment is asked again soon.
-            Err(_) => return,
-        };
-        if watch.repaired.is_empty() {
-            return;
-        }
-        self.roll.drain_was_lost = true;
-        // From here on, block even the sessions that a drain lets through.
-        if watch.sessions == Some(0)
-            && let Err(error) = self.fleet.shut(saved).await
-        {
-            tracing::info!("{name} is drained again, and not closed: {error}");
-        }
-        watch.repaired.into_iter().for_each(|text| self.hint(text));
-    }
-
-    /// Waits again for an empty node, after a balancer had lost the drain. Says why it did not go on waiting, where it was asked to stop.
-    pub(super) async fn empty_again(&mut self, node: usize, stop: &Stop) -> Result<Option<String>, Fault> {
-        let name = self.name(node);
-        let Some(saved) = self.roll.rotation.get(&name).cloned() else { return Ok(None) };
-        let ours = self.own_sessions(&name).await;
-        let monitors = self.fleet.monitors().await.unwrap_or_default();
-        let emptied = self.until_empty(node, saved, ours, monitors, stop).await?;
-        Ok(emptied.is_none().then(|| "It was asked to stop.".to_owned()))
-    }
-
-    /// A balancer that was reloaded may have taken the state of its servers from an old file, in which a node is out that was given
-    /// back since.
-    pub(super) async fn give_back_again(&mut self, node: usize) -> bool {
-        let name = self.name(node);
-        let Some(saved) = self.roll.returned.get(&name).filter(|_| !self.roll.rotation.contains_key(&name)).cloned()
-        else {
-            return false;
-        };
-        if !self.fleet.is_shut_again(&saved).await.unwrap_or(false)
-            || self.ready_for_clients(node).await.is_err()
-            || self.fleet.admit(&saved).await.is_err()
-        {
-            return false;
-        }
-        self.hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
-        self.fleet.wait_until_served(&saved).await.is_ok()
-    }
-
-    /// Gives a node back to every balancer and waits until it serves.
-    pub(super) async fn admit(&mut self, node: usize) -> Answer {
-        let started = tokio::time::Instant::now();
-        let name = self.name(node);
-        let Some(saved) = self.roll.rotation.get(&name).cloned() else {
-            // Nothing was changed, or the state to restore is unknown.
-            return match self.fleet.serves(&name).await {
-                Ok(true) => Answer::Done,
-                Ok(false) => Answer::Failed(failed(format!(
-                    "Node {name} is out of rotation, and the journal does not hold what was there before."
-                ))),
-                Err(error) => Answer::Failed(self.balancer_fault(error)),
-            };
-        };
-        if let Err(why) = self.ready_for_clients(node).await {
-            return Answer::Failed(failed(why));
-        }
-        if let Err(error) = self.fleet.admit(&saved).await {
-            return Answer::Failed(self.balancer_fault(error));
-        }
-        if let Err(error) = self.fleet.wait_until_served(&saved).await {
-            return Answer::Failed(self.balancer_fault(error));
-        }
-        self.roll.drain_was_lost = false;
-        if let Some(saved) = self.roll.rotation.remove(&name) {
-            self.roll.returned.insert(name.clone(), saved);
-        }
-        if let Some(writer) = &mut self.writer {
-            writer.avoid(None).await;
-        }
-        if let Some(sampler) = &self.sampler {
-            sampler.let_in(&name);
-        }
-        let seconds = started.elapsed().as_secs_f64();
-        self.seconds.admit += seconds;
-        self.tell(Event::Admitted { node: name, seconds });
-        Answer::Done
+        meanwhile().await;
+        sleep(LOOK).await;
     }
 }
 
-/// What a balancer's error has left behind, and what helps.
-fn advice(error: Error) -> Vec<String> {
-    error.left.into_iter().map(|left| format!("Left behind: {left}")).chain(error.hints).collect()
+/// The same with the usual limit, and with the error of a balancer.
+pub(super) async fn ready(connector: &Connector, name: &str) -> Result<Ready, Error> {
+    let ready = wait_until_ready(connector, name, READY_WITHIN, async || ()).await;
+    ready.map_err(|why| Error::new(Trouble::Refused, format!("node {name}"), why))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_balancer_advises_is_reported() {
-        let error = Error::new(Trouble::Refused, "proxy", "No.").hint("Wait.").left("n1 may be drained in proxy");
-        assert_eq!(advice(error), ["Left behind: n1 may be drained in proxy", "Wait."]);
+/// Puts every balancer back as it was found, and waits until the node serves.
+pub(super) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready) -> Result<(), Error> {
+    run.fleet.admit(saved).await?;
+    run.fleet.wait_until_served(saved).await?;
+    run.drain_was_lost = false;
+    run.writer.avoid(None).await;
+    if let Some(sampler) = &run.sampler {
+        sampler.let_in(&saved.node);
     }
+    Ok(())
+}
+
+/// Waits until the node is ready, and admits it.
+pub(super) async fn put_back(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    let ready = ready(&run.connector, &saved.node).await?;
+    admit(run, saved, ready).await
+}
+
+/// Reports that a node serves again. Returns the seconds since `started`.
+pub(super) fn report_admitted(run: &ActiveRun<'_>, node: &str, started: Instant) -> f64 {
+    let seconds = started.elapsed().as_secs_f64();
+    run.reporter.report(Event::Admitted { node: node.to_owned(), seconds });
+    seconds
 }

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::tape::Tape;
+use super::recorder::Recorder;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::report::track::Reading;
 
@@ -40,18 +40,18 @@ pub(super) struct Sampler {
 
 impl Sampler {
     /// Begins to ask every node.
-    pub(super) fn start(connector: &Connector, tape: &Tape) -> Self {
+    pub(super) fn start(connector: &Connector, recorder: &Recorder) -> Self {
         let (stop, stopped) = watch::channel(false);
         let sessions = Arc::default();
         let mut tasks: Vec<JoinHandle<()>> = connector
             .nodes()
             .iter()
             .map(|node| {
-                let (connector, node, tape) = (connector.clone(), node.clone(), tape.clone());
-                tokio::spawn(ask(connector, node, tape, Arc::clone(&sessions), stopped.clone()))
+                let (connector, node, recorder) = (connector.clone(), node.clone(), recorder.clone());
+                tokio::spawn(ask(connector, node, recorder, Arc::clone(&sessions), stopped.clone()))
             })
             .collect();
-        tasks.push(tokio::spawn(count(tape.clone(), stopped)));
+        tasks.push(tokio::spawn(count(recorder.clone(), stopped)));
         Self { sessions, stop, tasks }
     }
 
@@ -89,13 +89,13 @@ fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
 }
 
 /// Ends a second of the record after the other until it is stopped.
-async fn count(tape: Tape, mut stopped: watch::Receiver<bool>) {
+async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
     let mut seconds = interval(EVERY);
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
             _ = stopped.changed() => return,
-            _ = seconds.tick() => tape.second(),
+            _ = seconds.tick() => recorder.second(),
         }
     }
 }
@@ -104,7 +104,7 @@ async fn count(tape: Tape, mut stopped: watch::Receiver<bool>) {
 async fn ask(
     connector: Connector,
     node: Node,
-    tape: Tape,
+    recorder: Recorder,
     sessions: Arc<Mutex<Sessions>>,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -122,7 +122,7 @@ async fn ask(
                 may
             };
             if known {
-                let _ = watch_node(&mut session, &node.name, &tape, &mut stopped).await;
+                let _ = watch_node(&mut session, &node.name, &recorder, &mut stopped).await;
             }
             if session.is_usable() {
                 session.close().await;
@@ -146,7 +146,7 @@ struct Counters {
 async fn watch_node(
     session: &mut Session,
     node: &str,
-    tape: &Tape,
+    recorder: &Recorder,
     stopped: &mut watch::Receiver<bool>,
 ) -> Result<(), ClusterError> {
     let mut last = counters(session).await?;
@@ -159,7 +159,7 @@ async fn watch_node(
         let seconds = (next.at - last.at).as_secs_f64().max(0.001);
         // A counter that was reset has counted nothing.
         let paused = next.paused.saturating_sub(last.paused) as f64 / 1e9;
-        tape.reading(
+        recorder.reading(
             node,
             Reading {
                 writes: next.writes.saturating_sub(last.writes) as f64 / seconds,
@@ -198,6 +198,6 @@ mod tests {
     async fn the_end_waits_for_no_full_second() {
         let (stop, stopped) = watch::channel(false);
         stop.send(true).unwrap();
-        assert!(count(Tape::shared(), stopped).now_or_never().is_some());
+        assert!(count(Recorder::shared(), stopped).now_or_never().is_some());
     }
 }

@@ -4,23 +4,29 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use super::active_run::ActiveRun;
 use super::apply::{go, usable};
-use super::events::NoSink;
+use super::context::Context;
 use super::executor::Executor;
 use super::gone::{Gone, are_away};
 use super::journal_writer::{FoundRun, JournalWriter};
 use super::left::Left;
+use super::method::copy;
+use super::nodes::Nodes;
 use super::open::refuse_open;
-use super::tape::{Recorded, Tape};
-use super::{Signals, Way, drive, remaining, upgrade};
+use super::reporter::NoSink;
+use super::survey::Surveyor;
+use super::turn::Turns;
+use super::{Signals, Way, drive, guards, remaining, upgrade};
 use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
+use crate::event::EventSink;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::Plan;
 use crate::report::track::{Board, Leg, legs};
-use crate::run::{Answer, Ending, EventSink, Goal, Machine, RunKind, RunPlan, Seen, State};
+use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
 
 /// Ends the run that stopped half-way, one way or the other. `None` when there is no run. `agreed` is the run that a person was asked about, where one was.
 ///
@@ -53,8 +59,6 @@ pub async fn take_over(
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
     let run_plan = RunPlan::of(&plan);
-    let title = plan.title();
-    let tape = Tape::for_run();
     let mut parts = legs(&plan);
     let before = stood(connector, settings, &found.run.id).await;
     if let Some(state) = &state {
@@ -67,34 +71,33 @@ pub async fn take_over(
         // The time that earlier nodes took predicts the time for the others.
         parts.retain_mut(|leg| open(leg) || before.as_ref().is_some_and(|before| before.has_ended(leg)));
     }
-    tape.begin(plan.nodes.clone(), parts, &settings.notify);
-    tape.took(before.map(|before| before.took).unwrap_or_default());
-    let mut sink = Recorded { tape: tape.clone(), sink };
     if !gone.nodes.is_empty()
         && let Err(failure) = leave_out(&mut writer, &found.run, &plan, state.as_ref(), &rotation, &fleet, &lost).await
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
+    let nodes = Nodes::new(connector.clone(), &plan.nodes)?;
+    let mut run = ActiveRun::new(connector, fleet, writer, sink);
+    run.record(plan.nodes.clone(), parts, &settings.notify).await;
+    run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
+    let measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
+    let mut executor = Executor::new(Context { measured, ..Context::new(run, &plan, nodes) });
+    executor.turns.out = rotation;
     for name in &gone.nodes {
-        executor.hint(format!(
+        executor.cx.hint(format!(
             "{name} has no part in this run any more. Before it starts again, delete grastate.dat in its data folder: it \
              then gets all data from another node. `schema verify` compares it afterwards."
         ));
     }
-    executor.roll.rotation = rotation;
-    executor.reporter.measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
-    executor.adopt(writer);
-    executor.watch(tape).await;
     let goal = match way {
         Way::Forward => Goal::Forward,
         Way::Back => Goal::Back,
     };
     let state = state.unwrap_or_else(|| State::without_record(&run_plan));
-    let left = remaining::of(way, &executor.plan, &state).statements;
+    let left = remaining::of(way, &plan, &state).statements;
     let state = state.taken_over(goal);
     let command = if way == Way::Forward { "resume" } else { "abort" };
-    Ok(Some(go(executor, Machine::new(run_plan, state), command, title, left, signals).await))
+    Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
 }
 
 /// How the run stood when it was last heard of.
@@ -183,21 +186,22 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
     };
     let plan = left.plan;
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
-    let names = plan.nodes.clone();
-    let mut sink = NoSink;
-    let mut executor = Executor::new(connector.clone(), fleet, plan, &mut sink)?;
-    found.run.id.clone_into(&mut executor.reporter.run);
+    let (names, mut sink) = (&plan.nodes, NoSink);
+    let run = ActiveRun::new(connector, fleet, writer, &mut sink);
+    let mut cx = Context { pass: state.pass, ..Context::new(run, &plan, Nodes::new(connector.clone(), names)?) };
     let copy = if state.method.copy().is_there() {
-        executor.copy_left(state.pass).await.unwrap_or_else(|error| Some(error.to_string()))
+        copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
         None
     };
-    let guards = executor.guards_left(state.pass).await;
-    let seen = match executor.survey(&State { method: state.method.unguarded(), ..state }).await {
+    let guards = guards::guards_left(&mut cx).await;
+    let state = State { method: state.method.unguarded(), ..state };
+    let seen = match Surveyor::default().survey(&mut cx, &mut Turns::default(), &state).await {
         Answer::Survey { seen, .. } => seen,
         _ => Vec::new(),
     };
-    executor.close_sessions().await;
+    cx.close_sessions().await;
+    let writer = cx.run.writer;
     let wrong = names.iter().zip(&seen).find_map(|(name, it)| match it {
         Seen { unreachable: Some(why), .. } => Some(why.clone()),
         Seen { busy: Some(what), .. } => Some(format!("on node {name}, {what}")),

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::executor::{Executor, failed_by};
+use super::context::{Context, failed_by};
 use super::trial::unreplicated;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
-use crate::run::{Answer, Event};
+use crate::event::Event;
+use crate::run::Answer;
 use crate::sql::{quote_name, with_definer, without_secrets};
 
 /// How long a statement may try to get its table on one node.
@@ -44,223 +45,230 @@ struct Owner {
     before: String,
 }
 
-impl Executor<'_> {
-    /// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
-    /// was done: the account may not switch replication off, or the client's text is in another character set.
-    pub(super) async fn trigger(
-        &mut self,
-        statement: usize,
-        sql: &str,
-        before: &str,
-        database: Option<&str>,
-    ) -> Option<Answer> {
-        let owner = match self.owner().await {
-            Ok(owner) => owner?,
-            Err(error) => return Some(Answer::Failed(error.into())),
+/// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
+/// was done: the account may not switch replication off, or the client's text is in another character set.
+pub(super) async fn on_each_node(
+    cx: &mut Context<'_>,
+    statement: usize,
+    sql: &str,
+    before: &str,
+    database: Option<&str>,
+) -> Option<Answer> {
+    let owner = match owner(cx).await {
+        Ok(owner) => owner?,
+        Err(error) => return Some(Answer::Failed(error.into())),
+    };
+    let dialect = cx.plan.dialect();
+    let tree = parse(sql, dialect);
+    let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
+    let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
+    let sql = with_definer(sql, dialect, &owner.account);
+    let before = format!("{}{before}", owner.before);
+    cx.report(Event::ToiSent { node: cx.name(0), statement, sql: without_secrets(&sql).into_owned() });
+    let started = Instant::now();
+    let mut outcome = Ok(());
+    for node in 0..cx.nodes.len() {
+        // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
+        let there = match dropped {
+            Some((database, name)) => table_of(cx, node, database, name).await.map(|table| table.is_some()),
+            None => Ok(false),
         };
-        let dialect = self.plan.dialect();
-        let tree = parse(sql, dialect);
-        let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
-        let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
-        let sql = with_definer(sql, dialect, &owner.account);
-        let before = format!("{}{before}", owner.before);
-        self.tell(Event::ToiSent { node: self.name(0), statement, sql: without_secrets(&sql).into_owned() });
-        let started = Instant::now();
-        let mut outcome = Ok(());
-        for node in 0..self.nodes.len() {
-            // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
-            let there = match dropped {
-                Some((database, name)) => self.table_of(node, database, name).await.map(|table| table.is_some()),
-                None => Ok(false),
-            };
-            outcome = match (there, dropped) {
-                (Err(error), _) => Err(error),
-                (Ok(true), Some((database, name))) => self.drop_trigger(node, database, name, Log::ForReplicas).await,
-                _ => self.locally(node, &before, &sql, Log::ForReplicas).await,
-            };
-            if outcome.is_err() {
-                break;
+        outcome = match (there, dropped) {
+            (Err(error), _) => Err(error),
+            (Ok(true), Some((database, name))) => drop_trigger(cx, node, database, name, Log::ForReplicas).await,
+            _ => locally(cx, node, &before, &sql, Log::ForReplicas).await,
+        };
+        if outcome.is_err() {
+            break;
+        }
+    }
+    Some(ended_everywhere(cx, statement, started, outcome, true))
+}
+
+/// The end of a statement for all nodes. `reported` says whether it is reported.
+pub(super) fn ended_everywhere(
+    cx: &mut Context<'_>,
+    statement: usize,
+    started: Instant,
+    outcome: Result<(), ClusterError>,
+    reported: bool,
+) -> Answer {
+    let seconds = started.elapsed().as_secs_f64();
+    cx.seconds.toi += seconds;
+    if reported {
+        let error = outcome.as_ref().err().map(ToString::to_string);
+        cx.report(Event::ToiFinished { statement, seconds, error });
+    }
+    match outcome {
+        Ok(()) => Answer::Done,
+        Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
+        Err(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
+    }
+}
+
+/// The account that would own the trigger if its first node got the statement in TOI.
+async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
+    let mut session = match unreplicated(&cx.nodes.connector, &cx.nodes.all[0]).await {
+        Err(error) if error.code() == Some(NOT_ALLOWED) => return Ok(None),
+        session => session?,
+    };
+    let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
+    session.close().await;
+    let (account, before) = match &cx.request.client {
+        None => (account, String::new()),
+        Some(client) => match client.identity().await? {
+            Some((account, collation)) => (Some(account), format!("; SET collation_connection = {collation}")),
+            None => return Ok(None),
+        },
+    };
+    let account = account.unwrap_or_default();
+    let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
+    Ok(Some(Owner { account: format!("{}@{}", quote_name(user), quote_name(host)), before }))
+}
+
+/// Drops a trigger on one node, outside of replication, if it is there.
+///
+/// An applier that ends DROP TRIGGER at the wrong moment leaves the trigger without the file that names its table: it works on,
+/// and no DROP finds it (seen on 10.11.19). The same name on another table of the database brings the file back, and then the
+/// trigger can be replaced and dropped.
+pub(super) async fn drop_trigger(
+    cx: &mut Context<'_>,
+    node: usize,
+    database: &str,
+    trigger: &str,
+    log: Log,
+) -> Result<(), ClusterError> {
+    let name = format!("{}.{}", quote_name(database), quote_name(trigger));
+    let drop = format!("DROP TRIGGER IF EXISTS {name}");
+    match locally(cx, node, "", &drop, log).await {
+        // The account may not switch replication off. Where another node was quicker, this does nothing.
+        Err(error) if error.code() == Some(NOT_ALLOWED) => {
+            let mut session = cx.nodes.session(node).await?;
+            session.execute(&drop, None).await?;
+            session.close().await;
+            return Ok(());
+        }
+        done => done?,
+    }
+    for _ in 0..ATTEMPTS {
+        let Some(table) = table_of(cx, node, database, trigger).await? else { return Ok(()) };
+        let table = format!("{}.{}", quote_name(database), quote_name(&table));
+        let create =
+            |on: &str| format!("CREATE OR REPLACE TRIGGER {name} BEFORE INSERT ON {on} FOR EACH ROW BEGIN END");
+        for sql in [
+            format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
+            create(&name),
+            create(&table),
+            drop.clone(),
+            format!("DROP TABLE IF EXISTS {name}"),
+        ] {
+            locally(cx, node, "", &sql, Log::Never).await?;
+        }
+    }
+    let why = format!("The trigger {name} is still there after it was dropped.");
+    Err(ClusterError::Interrupted { node: cx.name(node), why })
+}
+
+/// The table of a trigger on one node. `None` where the trigger is not.
+async fn table_of(
+    cx: &mut Context<'_>,
+    node: usize,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<String>, ClusterError> {
+    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? LIMIT 1";
+    cx.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
+}
+
+/// A query that opens the table of a statement about a trigger.
+async fn opening(cx: &mut Context<'_>, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
+    let tree = parse(sql, cx.plan.dialect());
+    let table = match (tree.kind, &tree.objects[..]) {
+        (Kind::CreateTrigger, [_, table, ..]) => {
+            Some((table.database.clone().map(|name| name.value), table.name.value.clone()))
+        }
+        (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
+            let table = table_of(cx, node, &database.value, &name.value).await?;
+            table.map(|table| (Some(database.value.clone()), table))
+        }
+        _ => None,
+    };
+    Ok(table.map(|(database, table)| {
+        let database = database.map_or_else(String::new, |name| quote_name(&name) + ".");
+        format!("SELECT 1 FROM {database}{} LIMIT 0", quote_name(&table))
+    }))
+}
+
+/// Whether DDL that runs on one node goes into its binary log. It does where a replica reads the log of this node, which would
+/// otherwise miss it; it does not where nobody reads it, so that no GTID of the node's own comes about.
+pub(super) async fn binlog(cx: &Context<'_>, session: &mut Session) -> Result<&'static str, ClusterError> {
+    // A server before 10.6 has no wsrep_mode.
+    const LOG: &str = "SELECT @@GLOBAL.log_bin, (SELECT COUNT(*) FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'WSREP_MODE' \
+         AND VARIABLE_VALUE LIKE '%DISALLOW_LOCAL_GTID%'), (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND \
+         = 'Binlog Dump')";
+    let rows = session.query(LOG).await?;
+    let Some(row) = rows.first() else { return Ok("") };
+    let (logs, forbidden, replicas): (bool, bool, u64) = (row.get(0)?, row.get(1)?, row.get(2)?);
+    let node = session.node().to_owned();
+    if !logs {
+        return Ok("");
+    }
+    if replicas > 0 && !forbidden {
+        cx.hint(format!(
+            "{replicas} replica(s) read the binary log of {node}: the statement is logged there with a GTID of the node's \
+             own, and reaches them when it runs on {node}."
+        ));
+        return Ok("");
+    }
+    if replicas > 0 {
+        cx.hint(format!(
+            "{replicas} replica(s) read the binary log of {node}, but wsrep_mode has DISALLOW_LOCAL_GTID: the statement is \
+             not logged, and must be run on them by hand."
+        ));
+    }
+    Ok(", sql_log_bin = 0")
+}
+
+/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again.
+pub(super) async fn locally(
+    cx: &mut Context<'_>,
+    node: usize,
+    before: &str,
+    sql: &str,
+    log: Log,
+) -> Result<(), ClusterError> {
+    /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
+    const TRY_AGAIN: [u16; 4] = [1205, 1213, 1317, 1969];
+    let deadline = Instant::now() + LOCAL;
+    let mut wait = WAIT;
+    let open = opening(cx, node, sql).await?;
+    loop {
+        let mut session = unreplicated(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+        if log == Log::ForReplicas && binlog(cx, &mut session).await?.is_empty() {
+            session.query("SET SESSION sql_log_bin = 1").await?;
+        }
+        session.query_all(&format!("SELECT 1{before}")).await?;
+        let attempt = async {
+            // A server that is stopped while it reads the table's triggers takes them for broken, and keeps the table so for its
+            // clients. What was opened before is not read again.
+            if let Some(open) = &open {
+                session.query(open).await?;
             }
-        }
-        Some(self.ended_everywhere(statement, started, outcome, true))
-    }
-
-    /// The end of a statement for all nodes. `reported` says whether it is reported.
-    pub(super) fn ended_everywhere(
-        &mut self,
-        statement: usize,
-        started: Instant,
-        outcome: Result<(), ClusterError>,
-        reported: bool,
-    ) -> Answer {
-        let seconds = started.elapsed().as_secs_f64();
-        self.seconds.toi += seconds;
-        if reported {
-            let error = outcome.as_ref().err().map(ToString::to_string);
-            self.tell(Event::ToiFinished { statement, seconds, error });
-        }
-        match outcome {
-            Ok(()) => Answer::Done,
-            Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
-            Err(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
-        }
-    }
-
-    /// The account that would own the trigger if its first node got the statement in TOI.
-    async fn owner(&mut self) -> Result<Option<Owner>, ClusterError> {
-        let mut session = match unreplicated(&self.nodes.connector, &self.nodes.all[0]).await {
-            Err(error) if error.code() == Some(NOT_ALLOWED) => return Ok(None),
-            session => session?,
+            session.query(&format!("SET SESSION max_statement_time = {}", wait.as_secs_f64())).await?;
+            session.execute(sql, Some(LOCAL)).await
         };
-        let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
-        session.close().await;
-        let (account, before) = match &self.request.client {
-            None => (account, String::new()),
-            Some(client) => match client.identity().await? {
-                Some((account, collation)) => (Some(account), format!("; SET collation_connection = {collation}")),
-                None => return Ok(None),
-            },
-        };
-        let account = account.unwrap_or_default();
-        let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
-        Ok(Some(Owner { account: format!("{}@{}", quote_name(user), quote_name(host)), before }))
-    }
-
-    /// Drops a trigger on one node, outside of replication, if it is there.
-    ///
-    /// An applier that ends DROP TRIGGER at the wrong moment leaves the trigger without the file that names its table: it works on,
-    /// and no DROP finds it (seen on 10.11.19). The same name on another table of the database brings the file back, and then the
-    /// trigger can be replaced and dropped.
-    pub(super) async fn drop_trigger(
-        &mut self,
-        node: usize,
-        database: &str,
-        trigger: &str,
-        log: Log,
-    ) -> Result<(), ClusterError> {
-        let name = format!("{}.{}", quote_name(database), quote_name(trigger));
-        let drop = format!("DROP TRIGGER IF EXISTS {name}");
-        match self.locally(node, "", &drop, log).await {
-            // The account may not switch replication off. Where another node was quicker, this does nothing.
-            Err(error) if error.code() == Some(NOT_ALLOWED) => {
-                let mut session = self.nodes.session(node).await?;
-                session.execute(&drop, None).await?;
+        match attempt.await {
+            Ok(_) => {
                 session.close().await;
                 return Ok(());
             }
-            done => done?,
-        }
-        for _ in 0..ATTEMPTS {
-            let Some(table) = self.table_of(node, database, trigger).await? else { return Ok(()) };
-            let table = format!("{}.{}", quote_name(database), quote_name(&table));
-            let create =
-                |on: &str| format!("CREATE OR REPLACE TRIGGER {name} BEFORE INSERT ON {on} FOR EACH ROW BEGIN END");
-            for sql in [
-                format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
-                create(&name),
-                create(&table),
-                drop.clone(),
-                format!("DROP TABLE IF EXISTS {name}"),
-            ] {
-                self.locally(node, "", &sql, Log::Never).await?;
+            Err(error) if error.code().is_some_and(|code| TRY_AGAIN.contains(&code)) && Instant::now() < deadline => {
+                // Writers have as long as they had to wait.
+                sleep(wait).await;
+                // A slow node needs longer for the statement itself.
+                wait = wait.mul_f64(1.5).min(Duration::from_secs(1));
             }
-        }
-        let why = format!("The trigger {name} is still there after it was dropped.");
-        Err(ClusterError::Interrupted { node: self.name(node), why })
-    }
-
-    /// The table of a trigger on one node. `None` where the trigger is not.
-    async fn table_of(&mut self, node: usize, database: &str, trigger: &str) -> Result<Option<String>, ClusterError> {
-        const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? LIMIT 1";
-        self.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
-    }
-
-    /// A query that opens the table of a statement about a trigger.
-    async fn opening(&mut self, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
-        let tree = parse(sql, self.plan.dialect());
-        let table = match (tree.kind, &tree.objects[..]) {
-            (Kind::CreateTrigger, [_, table, ..]) => {
-                Some((table.database.clone().map(|name| name.value), table.name.value.clone()))
-            }
-            (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
-                let table = self.table_of(node, &database.value, &name.value).await?;
-                table.map(|table| (Some(database.value.clone()), table))
-            }
-            _ => None,
-        };
-        Ok(table.map(|(database, table)| {
-            let database = database.map_or_else(String::new, |name| quote_name(&name) + ".");
-            format!("SELECT 1 FROM {database}{} LIMIT 0", quote_name(&table))
-        }))
-    }
-
-    /// Whether DDL that runs on one node goes into its binary log. It does where a replica reads the log of this node, which would
-    /// otherwise miss it; it does not where nobody reads it, so that no GTID of the node's own comes about.
-    pub(super) async fn binlog(&mut self, session: &mut Session) -> Result<&'static str, ClusterError> {
-        // A server before 10.6 has no wsrep_mode.
-        const LOG: &str = "SELECT @@GLOBAL.log_bin, (SELECT COUNT(*) FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'WSREP_MODE' \
-             AND VARIABLE_VALUE LIKE '%DISALLOW_LOCAL_GTID%'), (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND \
-             = 'Binlog Dump')";
-        let rows = session.query(LOG).await?;
-        let Some(row) = rows.first() else { return Ok("") };
-        let (logs, forbidden, replicas): (bool, bool, u64) = (row.get(0)?, row.get(1)?, row.get(2)?);
-        let node = session.node().to_owned();
-        if !logs {
-            return Ok("");
-        }
-        if replicas > 0 && !forbidden {
-            self.hint(format!(
-                "{replicas} replica(s) read the binary log of {node}: the statement is logged there with a GTID of the node's \
-                 own, and reaches them when it runs on {node}."
-            ));
-            return Ok("");
-        }
-        if replicas > 0 {
-            self.hint(format!(
-                "{replicas} replica(s) read the binary log of {node}, but wsrep_mode has DISALLOW_LOCAL_GTID: the statement is \
-                 not logged, and must be run on them by hand."
-            ));
-        }
-        Ok(", sql_log_bin = 0")
-    }
-
-    /// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again.
-    pub(super) async fn locally(&mut self, node: usize, before: &str, sql: &str, log: Log) -> Result<(), ClusterError> {
-        /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
-        const TRY_AGAIN: [u16; 4] = [1205, 1213, 1317, 1969];
-        let deadline = Instant::now() + LOCAL;
-        let mut wait = WAIT;
-        let open = self.opening(node, sql).await?;
-        loop {
-            let mut session = unreplicated(&self.nodes.connector, &self.nodes.all[node]).await?;
-            if log == Log::ForReplicas && self.binlog(&mut session).await?.is_empty() {
-                session.query("SET SESSION sql_log_bin = 1").await?;
-            }
-            session.query_all(&format!("SELECT 1{before}")).await?;
-            let attempt = async {
-                // A server that is stopped while it reads the table's triggers takes them for broken, and keeps the table so for its
-                // clients. What was opened before is not read again.
-                if let Some(open) = &open {
-                    session.query(open).await?;
-                }
-                session.query(&format!("SET SESSION max_statement_time = {}", wait.as_secs_f64())).await?;
-                session.execute(sql, Some(LOCAL)).await
-            };
-            match attempt.await {
-                Ok(_) => {
-                    session.close().await;
-                    return Ok(());
-                }
-                Err(error)
-                    if error.code().is_some_and(|code| TRY_AGAIN.contains(&code)) && Instant::now() < deadline =>
-                {
-                    // Writers have as long as they had to wait.
-                    sleep(wait).await;
-                    // A slow node needs longer for the statement itself.
-                    wait = wait.mul_f64(1.5).min(Duration::from_secs(1));
-                }
-                Err(error) => return Err(error),
-            }
+            Err(error) => return Err(error),
         }
     }
 }

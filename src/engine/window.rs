@@ -2,10 +2,11 @@
 
 use futures_util::future::join_all;
 
-use super::executor::{Executor, failed};
+use super::context::{Context, failed};
 use super::nodes::Nodes;
 use crate::cluster::{ClusterError, quote_text};
-use crate::run::{Answer, Event, Goal, State};
+use crate::event::Event;
+use crate::run::{Answer, Goal, State};
 
 /// Whether two values of `slave_type_conversions` are the same. The server keeps an order of its own.
 pub(super) fn same_conversions(one: &str, other: &str) -> bool {
@@ -44,46 +45,44 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
     Ok(left_out)
 }
 
-impl Executor<'_> {
-    /// The value of the pass's window.
-    pub(super) fn window_setting(&self, pass: usize) -> Option<String> {
-        let statements = self.statements(pass);
-        statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
-    }
+/// The value of the pass's window.
+pub(super) fn setting(cx: &Context<'_>) -> Option<String> {
+    let statements = cx.statements();
+    statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
+}
 
-    /// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
-    /// nodes that it can reach: those are the ones to which rows go.
-    pub(super) async fn open_window(&mut self, state: &State) -> Answer {
-        let Some(setting) = self.window_setting(state.pass) else {
-            return Answer::Failed(failed("The plan names no conversion window."));
-        };
-        let values = vec![setting.clone(); self.nodes.len()];
-        match set_conversions(&mut self.nodes, values).await {
-            Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop => {
-                self.tell(Event::WindowOpened { setting });
-                Answer::Done
-            }
-            // A survey waits for it.
-            Ok(left_out) => Answer::Unsure(left_out.join("; ")),
-            Err(error) => Answer::Failed(error.into()),
+/// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
+/// nodes that it can reach: those are the ones to which rows go.
+pub(super) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
+    let Some(setting) = setting(cx) else {
+        return Answer::Failed(failed("The plan names no conversion window."));
+    };
+    let values = vec![setting.clone(); cx.nodes.len()];
+    match set_conversions(&mut cx.nodes, values).await {
+        Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop => {
+            cx.report(Event::WindowOpened { setting });
+            Answer::Done
+        }
+        // A survey waits for it.
+        Ok(left_out) => Answer::Unsure(left_out.join("; ")),
+        Err(error) => Answer::Failed(error.into()),
+    }
+}
+
+/// Gives every node its own value back, and reads it back.
+pub(super) async fn close(cx: &mut Context<'_>, state: &State) -> Answer {
+    let values: Vec<String> = state.nodes.iter().map(|node| node.conversions.clone().unwrap_or_default()).collect();
+    for node in 0..cx.nodes.len() {
+        if let Err(error) = cx.observer(node).await {
+            return Answer::Failed(error.into());
         }
     }
-
-    /// Gives every node its own value back, and reads it back.
-    pub(super) async fn close_window(&mut self, state: &State) -> Answer {
-        let values: Vec<String> = state.nodes.iter().map(|node| node.conversions.clone().unwrap_or_default()).collect();
-        for node in 0..self.nodes.len() {
-            if let Err(error) = self.observer(node).await {
-                return Answer::Failed(error.into());
-            }
+    match set_conversions(&mut cx.nodes, values).await {
+        Ok(left_out) if left_out.is_empty() => {
+            cx.report(Event::WindowClosed {});
+            Answer::Done
         }
-        match set_conversions(&mut self.nodes, values).await {
-            Ok(left_out) if left_out.is_empty() => {
-                self.tell(Event::WindowClosed {});
-                Answer::Done
-            }
-            Ok(left_out) => Answer::Failed(failed(left_out.join("; "))),
-            Err(error) => Answer::Failed(error.into()),
-        }
+        Ok(left_out) => Answer::Failed(failed(left_out.join("; "))),
+        Err(error) => Answer::Failed(error.into()),
     }
 }

@@ -6,7 +6,7 @@ mod open;
 mod past;
 mod remaining;
 
-pub use human::{Line, Shown, answer, show, words};
+pub use human::{Line, answer, show, words};
 pub(crate) use human::{headline, matters, next_step};
 pub use lines::ndjson;
 pub use open::open;

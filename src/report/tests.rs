@@ -8,11 +8,12 @@ use super::run::{Line, answer, show};
 use super::status::{self, BalancerStatus, Standing, Status};
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
+use crate::event::{EVENT_VERSION, Event, Seconds, Stamped};
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen, healthy};
 use crate::plan::{Apart, Drafter, Policy, Rolling, Situation, build};
-use crate::run::{self, EVENT_VERSION, Ending, Event, Outcome, Seconds, Stamped};
+use crate::run::{self, Ending, Outcome};
 
 const PAGE: Style = Style::plain(120);
 
@@ -103,6 +104,7 @@ fn the_events_of_a_run() {
             statements: 2,
             passes: 2,
             nodes: vec!["n1".into(), "n2".into()],
+            target: None,
         },
         check(true, "12 GB are free."),
         check(false, "1 GB is free."),
@@ -151,7 +153,7 @@ fn the_events_of_a_run() {
             Stamped { v: EVENT_VERSION, ts: String::new(), run: "20261130-090000-358ed9".into(), at: 1.5, event };
         let line = match show(&stamped, PAGE).unwrap() {
             Line::Log(text) => text,
-            Line::Progress { text, fraction } => format!("{fraction:?} {text}"),
+            Line::Progress(text) => format!("... {text}"),
         };
         lines.push_str(&format!("{line}\n"));
     }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Style;
 use super::run::{Line, words};
+use crate::event::{Event, Stamped, UpgradeEvent};
 use crate::plan::check::Finding;
-use crate::run::{Event, Stamped};
 use crate::upgrade::Step;
 
 pub use board::{Board, End, Row};
@@ -20,7 +20,7 @@ pub use legs::Leg;
 pub(crate) use legs::{legs, upgrade_legs};
 pub use meter::{Meter, Point, Pulse, Reading};
 
-/// What a node is at.
+/// What a node does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
@@ -88,7 +88,7 @@ pub(crate) fn stage_of(step: Step) -> Option<Stage> {
 }
 
 /// What an upgrade waits for in a step.
-pub(crate) fn waits_in(step: Step, node: &str) -> String {
+fn waits_in(step: Step, node: &str) -> String {
     match step {
         Step::Check | Step::Health => "looking at the nodes".to_owned(),
         Step::Capture => format!("writing down the state of {node}"),
@@ -170,14 +170,20 @@ pub struct Chunk {
 
 /// What is kept of an event. `None` for those that only say that something goes on.
 pub fn note(event: &Stamped, at: f64) -> Option<Note> {
+    // What the site's commands print may be long, and is for the log alone.
+    if let Event::Upgrade { event: UpgradeEvent::Output { .. }, .. } = event.event {
+        return None;
+    }
     let text = match words(event, Style::plain(u16::MAX)) {
         Some(Line::Log(text)) => text,
-        Some(Line::Progress { .. }) | None => String::new(),
+        Some(Line::Progress(_)) | None => String::new(),
     };
     let (node, stage) = place(&event.event);
     let tone = match &event.event {
         Event::DdlFinished { error: Some(_), .. } | Event::ToiFinished { error: Some(_), .. } => Tone::Bad,
         Event::Retry { .. } | Event::Waiting { .. } | Event::Hint { .. } | Event::Check { ok: false, .. } => Tone::Warn,
+        Event::Upgrade { event: UpgradeEvent::StepFailed { .. }, .. } => Tone::Bad,
+        Event::Upgrade { event: UpgradeEvent::BadLine { .. }, .. } => Tone::Warn,
         _ => Tone::Plain,
     };
     (stage.is_some() || !text.is_empty()).then(|| Note { at, node: node.map(str::to_owned), stage, tone, text })
@@ -199,6 +205,13 @@ fn place(event: &Event) -> (Option<&str>, Option<Stage>) {
         Event::Drained { node, .. } | Event::RsuProven { node, .. } => (node, None),
         Event::ToiSent { .. } => return (None, Some(Stage::Changing)),
         Event::ToiFinished { .. } => return (None, Some(Stage::Serving)),
+        Event::Hint { node: Some(node), .. } => (node, None),
+        Event::Upgrade { event, node: Some(node), .. } => match event {
+            UpgradeEvent::StepStarted { step } => (node, stage_of(*step)),
+            UpgradeEvent::PutBack | UpgradeEvent::Settled => (node, Some(Stage::Serving)),
+            UpgradeEvent::StepFailed { .. } => (node, Some(Stage::Failed)),
+            _ => (node, None),
+        },
         _ => return (None, None),
     };
     (Some(node), stage)

@@ -1,13 +1,13 @@
-//! Which way a statement is run.
+//! Which way a change is made.
 
 use serde::{Deserialize, Serialize};
 
-/// Whether a statement or its inverse is run.
+/// Whether a change is made or undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
-    /// The statement of the plan.
+    /// The statement of the plan, or a later version.
     Forward,
-    /// Its inverse, from the plan's way back.
+    /// The statement's inverse, or an earlier version.
     Back,
 }

@@ -39,9 +39,10 @@ impl Outcome {
         }
     }
 
-    /// The outcome of a command that failed before there was a run.
-    pub(crate) fn of_failure(code: ExitCode) -> Self {
+    /// The outcome of a command that ended before there was a run.
+    pub(crate) fn without_run(code: ExitCode) -> Self {
         match code {
+            ExitCode::Done => Self::Done,
             ExitCode::Unobservable => Self::Unobservable,
             ExitCode::Undone => Self::Undone,
             ExitCode::Resumable => Self::Resumable,

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-use super::{Direction, Surroundings, Target};
+use super::{Surroundings, Target};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
+use crate::run::Direction;
 use crate::sql::ServerVersion;
 
 /// The words that the JSON of an upgrade has for a [`Verdict`].

@@ -7,9 +7,10 @@ use super::provider::{WayBack, way_back};
 use super::series::{Jump, crosses_redo_format, jump};
 use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
 use super::window::{TransferForecast, Window};
-use super::{Direction, ProviderVersion, known, packages, quorum as votes};
+use super::{ProviderVersion, known, packages, quorum as votes};
 use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
+use crate::run::Direction;
 
 /// All checks, in the order in which a person reads them.
 pub(super) fn all(subject: &Subject) -> Vec<Check> {

@@ -27,9 +27,7 @@ pub(crate) use ended::{End, Process, end};
 pub(crate) use log::was_shut_down;
 pub(crate) use log::{BadLine, Join, LogReading, Severity, read as read_log};
 pub(crate) use machine::left_open;
-pub(crate) use machine::{
-    Direction, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, note,
-};
+pub(crate) use machine::{Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, note};
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::spares;

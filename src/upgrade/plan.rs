@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::check::{Check, Subject};
 use super::checks;
 use super::window::TransferForecast;
-use super::{Direction, Runs, Step, Surroundings, Target, Turn, packages};
+use super::{Runs, Step, Surroundings, Target, Turn, packages};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
+use crate::run::Direction;
 
 /// What will be done, and whether it may be.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,8 +4,9 @@ use std::fmt::Write;
 
 use super::plan::{NodePlan, UpgradePlan};
 use super::window::TransferForecast;
-use super::{Direction, Runs, Step};
+use super::{Runs, Step};
 use crate::plan::check::Verdict;
+use crate::run::Direction;
 
 /// The plan as text.
 pub(crate) fn human(plan: &UpgradePlan) -> String {

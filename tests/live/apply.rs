@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use galera_schema::event::Event;
 use galera_schema::failure::ExitCode;
 use galera_schema::plan::{ConversionWindow, Method, Pass};
-use galera_schema::run::{Event, Outcome};
+use galera_schema::run::Outcome;
 use galera_schema::sandbox::Error;
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use libtest_mimic::Trial;

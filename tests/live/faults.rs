@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use galera_schema::cluster::Connector;
 use galera_schema::engine::{self, Signals};
+use galera_schema::event::{Event, EventSink, Stamped};
 use galera_schema::plan::Method;
-use galera_schema::run::{Event, EventSink, Outcome, Stamped};
+use galera_schema::run::Outcome;
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Error, Node, Sandbox};
 use libtest_mimic::{Completion, Trial};

@@ -6,9 +6,10 @@ use std::time::Duration;
 use galera_schema::cluster::Connector;
 use galera_schema::config::{ConnectionArgs, Settings};
 use galera_schema::engine::{self, Signals};
+use galera_schema::event::{Event, EventSink, Stamped};
 use galera_schema::failure::Failure;
 use galera_schema::plan::{AfterDrainTimeout, Method, Pass, Plan, PlannedStatement, Policy};
-use galera_schema::run::{Ending, Event, EventSink, Stamped};
+use galera_schema::run::Ending;
 use galera_schema::sandbox::{Node, Sandbox};
 use serde_json::json;
 

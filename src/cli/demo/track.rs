@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::picture::{Phase, Span};
+use crate::event::{Event, EventSink, Stamped};
 use crate::plan::{Method, Plan};
-use crate::run::{Event, EventSink, Stamped};
 use crate::sandbox::workload::Window;
 
 /// A node's way through one drain, or the cluster's through one statement in TOI.

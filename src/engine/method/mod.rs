@@ -1,6 +1,8 @@
-//! What each method does on the nodes, one file each. `run/method` has the files that decide on the order.
+//! One driver for each method: what it does on the nodes. `run/method` has the files that decide on the order.
 
 pub(super) mod copy;
-mod rows;
-mod rsu;
-mod toi;
+mod new_column;
+pub(super) mod pt_osc;
+pub(super) mod rows;
+pub(super) mod rsu;
+pub(super) mod toi;

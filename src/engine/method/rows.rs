@@ -9,14 +9,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::journal::marks_table;
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::engine::executor::{Executor, failed_by};
+use crate::engine::context::{Context, failed_by};
 use crate::engine::nodes::Nodes;
 use crate::engine::pace::{Pace, rest};
 use crate::engine::planner::looks_at_few;
 use crate::engine::trial::AS_SENT;
+use crate::event::Event;
 use crate::plan::{Again, PlannedStatement};
 use crate::queries::{Parts, change};
-use crate::run::{Answer, Event, Fault, FaultKind};
+use crate::run::{Answer, Fault, FaultKind};
 use crate::sql::{hex_text, without_secrets};
 
 /// How often a transaction is tried that loses against clients.
@@ -54,375 +55,366 @@ struct Mark {
     changed: u64,
 }
 
-impl Executor<'_> {
-    /// Runs the row changes of a pass, or finds that they have run.
-    pub(in crate::engine) async fn change_rows(&mut self, pass: usize) -> Answer {
-        let statements: Vec<PlannedStatement> = self.statements(pass).into_iter().cloned().collect();
-        let started = Instant::now();
-        let changed = match statements.as_slice() {
-            [only] if only.rows.as_ref().is_some_and(|rows| rows.parts.is_some()) => self.in_parts(only).await,
-            all => self.at_once(all).await,
-        };
-        self.seconds.rows += started.elapsed().as_secs_f64();
-        match changed {
-            Ok(rows) => {
-                let statement = statements.last().map_or(0, |statement| statement.index);
-                self.tell(Event::RowsFinished { statement, rows, seconds: started.elapsed().as_secs_f64() });
-                Answer::Done
-            }
-            // The transaction left nothing.
-            Err(error @ ClusterError::Server { .. }) => Answer::Failed(error.into()),
-            // Whether the last transaction is there is not known; the mark shows it.
-            Err(error) => Answer::Unsure(error.to_string()),
+/// Runs the row changes of the pass, or finds that they have run.
+pub(in crate::engine) async fn run(cx: &mut Context<'_>) -> Answer {
+    let statements = cx.statements();
+    let started = Instant::now();
+    let changed = match statements.as_slice() {
+        [only] if only.rows.as_ref().is_some_and(|rows| rows.parts.is_some()) => in_parts(cx, only).await,
+        all => at_once(cx, all).await,
+    };
+    cx.seconds.rows += started.elapsed().as_secs_f64();
+    match changed {
+        Ok(rows) => {
+            let statement = statements.last().map_or(0, |statement| statement.index);
+            cx.report(Event::RowsFinished { statement, rows, seconds: started.elapsed().as_secs_f64() });
+            Answer::Done
         }
+        // The transaction left nothing.
+        Err(error @ ClusterError::Server { .. }) => Answer::Failed(error.into()),
+        // Whether the last transaction is there is not known; the mark shows it.
+        Err(error) => Answer::Unsure(error.to_string()),
     }
+}
 
-    /// The quoted name of the table with the marks, which is made where it is missing.
-    async fn marks(&mut self, session: &mut Session) -> Result<String, ClusterError> {
-        let database = self.writer.as_ref().map(|writer| writer.database().to_owned()).unwrap_or_default();
-        let table = format!("{database}.change_mark");
-        match session.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
-            Err(error) if matches!(error.code(), Some(1146)) => {
-                session.execute(&marks_table(&database), Some(Duration::from_secs(60))).await?;
-            }
-            answer => drop(answer?),
+/// The quoted name of the table with the marks, which is made where it is missing.
+async fn marks(cx: &Context<'_>, session: &mut Session) -> Result<String, ClusterError> {
+    let database = cx.run.writer.database();
+    let table = format!("{database}.change_mark");
+    match session.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
+        Err(error) if matches!(error.code(), Some(1146)) => {
+            session.execute(&marks_table(database), Some(Duration::from_secs(60))).await?;
         }
-        Ok(table)
+        answer => drop(answer?),
     }
+    Ok(table)
+}
 
-    /// All statements in one transaction. The rows that they changed.
-    async fn at_once(&mut self, statements: &[PlannedStatement]) -> Result<u64, ClusterError> {
-        let Some(unit) = statements.first().map(|first| first.index) else { return Ok(0) };
-        for attempt in 1.. {
-            let mut session = self.nodes.session(0).await?;
-            let marks = self.marks(&mut session).await?;
-            match self.transaction(&mut session, &marks, unit, statements, attempt == 1).await {
-                Ok(changed) => {
-                    session.close().await;
-                    return Ok(changed);
-                }
-                Err(error) if lost(&error) && attempt < TRIES => {
-                    session.close().await;
-                    sleep(Duration::from_millis(20) * attempt).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(0)
-    }
-
-    async fn transaction(
-        &mut self,
-        session: &mut Session,
-        marks: &str,
-        unit: usize,
-        statements: &[PlannedStatement],
-        tell: bool,
-    ) -> Result<u64, ClusterError> {
-        /// ER_DUP_ENTRY: the mark is there, so this has run.
-        const DUPLICATE: u16 = 1062;
-        let run = hex_text(&self.reporter.run);
-        let mut prepared = Prepared::default();
-        prepared.prepare(session, &statements[0]).await?;
-        if let [only] = statements {
-            locks_few(session, only).await?;
-        }
-        session.query("START TRANSACTION").await?;
-        let mark = format!("INSERT INTO {marks} (run, unit, done, began, changed) VALUES ({run}, {unit}, 1, 0, 0)");
-        match session.query(&mark).await {
-            Err(error) if error.code() == Some(DUPLICATE) => {
-                session.query("ROLLBACK").await?;
-                return Ok(0);
-            }
-            answer => drop(answer?),
-        }
-        let mut changed = 0;
-        for statement in statements {
-            prepared.prepare(session, statement).await?;
-            if tell {
-                self.tell_rows(session.node(), statement);
-            }
-            changed += session.execute(&statement.execute, None).await?.affected_rows;
-        }
-        stays_replicated(session).await?;
-        session.query("COMMIT").await?;
-        Ok(changed)
-    }
-
-    fn tell_rows(&mut self, node: &str, statement: &PlannedStatement) {
-        let sql = without_secrets(&statement.execute).into_owned();
-        self.tell(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
-    }
-
-    /// One statement, part after part. The rows that it changed, those of earlier tries included.
-    pub(in crate::engine) async fn in_parts(&mut self, statement: &PlannedStatement) -> Result<u64, ClusterError> {
-        let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.clone()) else { return Ok(0) };
-        let mut session = self.nodes.session(0).await?;
-        let marks = self.marks(&mut session).await?;
-        Prepared::default().prepare(&mut session, statement).await?;
-        locks_few(&mut session, statement).await?;
-        let unit = statement.index;
-        let mark = match self.mark(&mut session, &marks, unit).await? {
-            Some(mark) => mark,
-            None if looks_at_few(&mut session, &statement.execute, &statement.tables).await => {
+/// All statements in one transaction. The rows that they changed.
+async fn at_once(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<u64, ClusterError> {
+    let Some(unit) = statements.first().map(|first| first.index) else { return Ok(0) };
+    for attempt in 1.. {
+        let mut session = cx.nodes.session(0).await?;
+        let marks = marks(cx, &mut session).await?;
+        match transaction(cx, &mut session, &marks, unit, statements, attempt == 1).await {
+            Ok(changed) => {
                 session.close().await;
-                return self.at_once(std::slice::from_ref(statement)).await;
+                return Ok(changed);
             }
-            None => match self.first_mark(&mut session, &marks, unit, &parts).await? {
-                Some(mark) => mark,
-                // The table is empty.
-                None => return Ok(0),
-            },
-        };
-        if !mark.done {
-            self.tell_rows(session.node(), statement);
+            Err(error) if lost(&error) && attempt < TRIES => {
+                session.close().await;
+                sleep(Duration::from_millis(20) * attempt).await;
+            }
+            Err(error) => return Err(error),
         }
-        let (mut upto, mut changed, mut done) = (mark.upto, mark.changed, mark.done);
-        // The time of the first part is that of all: they are one statement to whoever wrote it.
-        session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
-        let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
-        let (mut pace, mut attempt) = (Pace::new(), 0);
-        while !done {
-            let end = part_end(&mut session, &parts, upto.as_deref(), &mark.last, pace.size()).await?;
-            let sql = parts.statement(&statement.execute, upto.as_deref(), &end);
-            let work = match self.part(&mut session, &marks, unit, &sql, (upto.as_ref(), &end, end == mark.last)).await
-            {
-                Ok((rows, work)) => {
-                    (changed, done, attempt) = (changed + rows, end == mark.last, 0);
-                    upto = Some(end);
-                    work
+    }
+    Ok(0)
+}
+
+async fn transaction(
+    cx: &mut Context<'_>,
+    session: &mut Session,
+    marks: &str,
+    unit: usize,
+    statements: &[&PlannedStatement],
+    reported: bool,
+) -> Result<u64, ClusterError> {
+    /// ER_DUP_ENTRY: the mark is there, so this has run.
+    const DUPLICATE: u16 = 1062;
+    let run = hex_text(cx.run.id());
+    let mut prepared = Prepared::default();
+    prepared.prepare(session, statements[0]).await?;
+    if let [only] = statements {
+        locks_few(session, only).await?;
+    }
+    session.query("START TRANSACTION").await?;
+    let mark = format!("INSERT INTO {marks} (run, unit, done, began, changed) VALUES ({run}, {unit}, 1, 0, 0)");
+    match session.query(&mark).await {
+        Err(error) if error.code() == Some(DUPLICATE) => {
+            session.query("ROLLBACK").await?;
+            return Ok(0);
+        }
+        answer => drop(answer?),
+    }
+    let mut changed = 0;
+    for statement in statements {
+        prepared.prepare(session, statement).await?;
+        if reported {
+            report_started(cx, session.node(), statement);
+        }
+        changed += session.execute(&statement.execute, None).await?.affected_rows;
+    }
+    stays_replicated(session).await?;
+    session.query("COMMIT").await?;
+    Ok(changed)
+}
+
+fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement) {
+    let sql = without_secrets(&statement.execute).into_owned();
+    cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
+}
+
+/// One statement, part after part. The rows that it changed, those of earlier tries included.
+pub(in crate::engine) async fn in_parts(
+    cx: &mut Context<'_>,
+    statement: &PlannedStatement,
+) -> Result<u64, ClusterError> {
+    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.clone()) else { return Ok(0) };
+    let mut session = cx.nodes.session(0).await?;
+    let marks = marks(cx, &mut session).await?;
+    Prepared::default().prepare(&mut session, statement).await?;
+    locks_few(&mut session, statement).await?;
+    let unit = statement.index;
+    let mark = match mark(cx, &mut session, &marks, unit).await? {
+        Some(mark) => mark,
+        None if looks_at_few(&mut session, &statement.execute, &statement.tables).await => {
+            session.close().await;
+            return at_once(cx, &[statement]).await;
+        }
+        None => match first_mark(cx, &mut session, &marks, unit, &parts).await? {
+            Some(mark) => mark,
+            // The table is empty.
+            None => return Ok(0),
+        },
+    };
+    if !mark.done {
+        report_started(cx, session.node(), statement);
+    }
+    let (mut upto, mut changed, mut done) = (mark.upto, mark.changed, mark.done);
+    // The time of the first part is that of all: they are one statement to whoever wrote it.
+    session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
+    let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
+    let (mut pace, mut attempt) = (Pace::new(), 0);
+    while !done {
+        let end = part_end(&mut session, &parts, upto.as_deref(), &mark.last, pace.size()).await?;
+        let sql = parts.statement(&statement.execute, upto.as_deref(), &end);
+        let work = match part(cx, &mut session, &marks, unit, &sql, (upto.as_ref(), &end, end == mark.last)).await {
+            Ok((rows, work)) => {
+                (changed, done, attempt) = (changed + rows, end == mark.last, 0);
+                upto = Some(end);
+                work
+            }
+            Err(error) if lost(&error) && attempt < TRIES => {
+                attempt += 1;
+                session.query("ROLLBACK").await?;
+                pace.lost();
+                sleep(Duration::from_millis(10) * attempt).await;
+                continue;
+            }
+            Err(error) => {
+                let change = change(&statement.execute, cx.plan.dialect());
+                cx.request.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
+                return Err(error);
+            }
+        };
+        let rest = pace.took(work);
+        if reported.elapsed() > PROGRESS {
+            reported = Instant::now();
+            cx.report(Event::RowsProgress { statement: unit, rows: changed, seconds: started.elapsed().as_secs_f64() });
+        }
+        sleep(rest).await;
+        wait_for_room(&mut cx.nodes, &mut looked).await;
+    }
+    session.close().await;
+    Ok(changed)
+}
+
+/// One part and its mark, in one transaction. How many rows it changed, and how long it worked on them.
+async fn part(
+    cx: &Context<'_>,
+    session: &mut Session,
+    marks: &str,
+    unit: usize,
+    sql: &str,
+    (from, end, last): (Option<&Vec<String>>, &[String], bool),
+) -> Result<(u64, Duration), ClusterError> {
+    session.query("START TRANSACTION").await?;
+    let began = Instant::now();
+    let rows = session.execute(sql, None).await?.affected_rows;
+    let work = began.elapsed();
+    let json = |key: &[String]| hex_text(&serde_json::to_string(key).unwrap_or_default());
+    let from = from.map_or_else(|| "NULL".to_owned(), |from| json(from));
+    let moved = session
+        .execute(
+            &format!(
+                "UPDATE {marks} SET upto = {}, done = {}, changed = changed + {rows} WHERE run = {} AND unit = {unit} AND \
+                 upto <=> {from} AND done = 0",
+                json(end),
+                u8::from(last),
+                hex_text(cx.run.id())
+            ),
+            Some(Duration::from_secs(60)),
+        )
+        .await?;
+    if moved.affected_rows != 1 {
+        session.query("ROLLBACK").await?;
+        return Err(ClusterError::Interrupted {
+            node: session.node().to_owned(),
+            why: "another process runs the same statement".to_owned(),
+        });
+    }
+    stays_replicated(session).await?;
+    session.query("COMMIT").await?;
+    Ok((rows, work))
+}
+
+/// Changes what clients have written since a change of rows, for a pass that rests on it. Why that failed, where it did.
+pub(in crate::engine) async fn change_again(cx: &mut Context<'_>) -> Option<Answer> {
+    for one in cx.statements().into_iter().flat_map(|statement| &statement.again) {
+        let statement = cx.plan.statement(one.statement)?;
+        let mut lost = 0;
+        let done = loop {
+            match until_few(cx, one, statement).await {
+                // It may restart where its session was lost.
+                Err(error) if error.code().is_none() && lost < 3 => lost += 1,
+                done => break done,
+            }
+            sleep(Duration::from_secs(1)).await;
+        };
+        match done {
+            Ok(0) => {}
+            Ok(rows) => cx.hint(format!(
+                "Clients have written rows since statement {}. It was run again on them and changed {rows}.",
+                one.statement
+            )),
+            Err(error) => {
+                let text = format!(
+                    "Statement {} could not be run again on what clients have written since: {error}",
+                    one.statement
+                );
+                return Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, text) }));
+            }
+        }
+    }
+    None
+}
+
+/// Runs it over the whole table, again and again, until hardly a row is left to change. How many were changed.
+pub(in crate::engine) async fn until_few(
+    cx: &mut Context<'_>,
+    again: &Again,
+    statement: &PlannedStatement,
+) -> Result<u64, ClusterError> {
+    /// So few are written in a moment.
+    const FEW: u64 = 20;
+    const ROUNDS: usize = 10;
+    let mut session = cx.nodes.session(0).await?;
+    Prepared::default().prepare(&mut session, statement).await?;
+    session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").await?;
+    let parts = match &again.parts {
+        Some(parts) if !looks_at_few(&mut session, &again.sql, &statement.tables).await => Some(parts),
+        _ => None,
+    };
+    let (mut changed, mut before) = (0, u64::MAX);
+    for _ in 0..ROUNDS {
+        let round = match parts {
+            Some(parts) => over_all(cx, &mut session, &again.sql, parts).await?,
+            None => tried(&mut session, &again.sql).await?,
+        };
+        changed += round;
+        // Where a trigger changes each row again there is no end.
+        if round <= FEW || round >= before {
+            break;
+        }
+        before = round;
+    }
+    session.close().await;
+    Ok(changed)
+}
+
+/// Once over the whole table, and over the rows that come after its last key meanwhile. Parts are large where hardly a row of them
+/// changes.
+async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Parts) -> Result<u64, ClusterError> {
+    let newest = format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", parts.literals(), table(parts), parts.order("DESC"));
+    let (mut upto, mut changed, mut size, mut attempt) = (None::<Vec<String>>, 0, ASKED[0], 0);
+    let mut looked = Instant::now();
+    while let Some(last) = key(session, parts, &newest).await? {
+        let mut count = 0;
+        while upto.as_ref() != Some(&last) {
+            let end = part_end(session, parts, upto.as_deref(), &last, size).await?;
+            let began = Instant::now();
+            let sql = parts.statement(sql, upto.as_deref(), &end);
+            let rows = match few(session, &sql, size).await {
+                Ok(Some(rows)) => rows,
+                Ok(None) => {
+                    size = CHANGED;
+                    continue;
                 }
                 Err(error) if lost(&error) && attempt < TRIES => {
                     attempt += 1;
-                    session.query("ROLLBACK").await?;
-                    pace.lost();
+                    size = (size / 2).max(ASKED[1]);
                     sleep(Duration::from_millis(10) * attempt).await;
                     continue;
                 }
-                Err(error) => {
-                    let change = change(&statement.execute, self.plan.dialect());
-                    self.request.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
-                    return Err(error);
-                }
+                Err(error) => return Err(error),
             };
-            let rest = pace.took(work);
-            if reported.elapsed() > PROGRESS {
-                reported = Instant::now();
-                self.tell(Event::RowsProgress {
-                    statement: unit,
-                    rows: changed,
-                    seconds: started.elapsed().as_secs_f64(),
-                });
-            }
-            sleep(rest).await;
-            wait_for_room(&mut self.nodes, &mut looked).await;
-        }
-        session.close().await;
-        Ok(changed)
-    }
-
-    /// One part and its mark, in one transaction. How many rows it changed, and how long it worked on them.
-    async fn part(
-        &self,
-        session: &mut Session,
-        marks: &str,
-        unit: usize,
-        sql: &str,
-        (from, end, last): (Option<&Vec<String>>, &[String], bool),
-    ) -> Result<(u64, Duration), ClusterError> {
-        session.query("START TRANSACTION").await?;
-        let began = Instant::now();
-        let rows = session.execute(sql, None).await?.affected_rows;
-        let work = began.elapsed();
-        let json = |key: &[String]| hex_text(&serde_json::to_string(key).unwrap_or_default());
-        let from = from.map_or_else(|| "NULL".to_owned(), |from| json(from));
-        let moved = session
-            .execute(
-                &format!(
-                    "UPDATE {marks} SET upto = {}, done = {}, changed = changed + {rows} WHERE run = {} AND unit = {unit} AND \
-                     upto <=> {from} AND done = 0",
-                    json(end),
-                    u8::from(last),
-                    hex_text(&self.reporter.run)
-                ),
-                Some(Duration::from_secs(60)),
-            )
-            .await?;
-        if moved.affected_rows != 1 {
-            session.query("ROLLBACK").await?;
-            return Err(ClusterError::Interrupted {
-                node: session.node().to_owned(),
-                why: "another process runs the same statement".to_owned(),
-            });
-        }
-        stays_replicated(session).await?;
-        session.query("COMMIT").await?;
-        Ok((rows, work))
-    }
-
-    /// Changes what clients have written since a change of rows, for a pass that rests on it. Why that failed, where it did.
-    pub(in crate::engine) async fn change_again(&mut self, pass: usize) -> Option<Answer> {
-        let again: Vec<Again> =
-            self.statements(pass).into_iter().flat_map(|statement| statement.again.clone()).collect();
-        for one in again {
-            let statement = self.plan.statement(one.statement)?.clone();
-            let mut lost = 0;
-            let done = loop {
-                match self.until_few(&one, &statement).await {
-                    // It may restart where its session was lost.
-                    Err(error) if error.code().is_none() && lost < 3 => lost += 1,
-                    done => break done,
-                }
-                sleep(Duration::from_secs(1)).await;
+            let took = began.elapsed();
+            size = if rows * 2 > CHANGED {
+                CHANGED
+            } else if took > ASKED_FOR {
+                (size / 2).max(ASKED[0])
+            } else {
+                (size * 2).min(ASKED[2])
             };
-            match done {
-                Ok(0) => {}
-                Ok(rows) => self.hint(format!(
-                    "Clients have written rows since statement {}. It was run again on them and changed {rows}.",
-                    one.statement
-                )),
-                Err(error) => {
-                    let text = format!(
-                        "Statement {} could not be run again on what clients have written since: {error}",
-                        one.statement
-                    );
-                    return Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, text) }));
-                }
+            (changed, count, attempt, upto) = (changed + rows, count + 1, 0, Some(end));
+            if rows > 0 {
+                sleep(rest(took)).await;
             }
+            wait_for_room(&mut cx.nodes, &mut looked).await;
         }
-        None
-    }
-
-    /// Runs it over the whole table, again and again, until hardly a row is left to change. How many were changed.
-    pub(in crate::engine) async fn until_few(
-        &mut self,
-        again: &Again,
-        statement: &PlannedStatement,
-    ) -> Result<u64, ClusterError> {
-        /// So few are written in a moment.
-        const FEW: u64 = 20;
-        const ROUNDS: usize = 10;
-        let mut session = self.nodes.session(0).await?;
-        Prepared::default().prepare(&mut session, statement).await?;
-        session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").await?;
-        let parts = match &again.parts {
-            Some(parts) if !looks_at_few(&mut session, &again.sql, &statement.tables).await => Some(parts),
-            _ => None,
-        };
-        let (mut changed, mut before) = (0, u64::MAX);
-        for _ in 0..ROUNDS {
-            let round = match parts {
-                Some(parts) => self.over_all(&mut session, &again.sql, parts).await?,
-                None => tried(&mut session, &again.sql).await?,
-            };
-            changed += round;
-            // Where a trigger changes each row again there is no end.
-            if round <= FEW || round >= before {
-                break;
-            }
-            before = round;
+        // Hardly a row comes while one part runs.
+        if count <= 1 {
+            break;
         }
-        session.close().await;
-        Ok(changed)
     }
+    Ok(changed)
+}
 
-    /// Once over the whole table, and over the rows that come after its last key meanwhile. Parts are large where hardly a row of them
-    /// changes.
-    async fn over_all(&mut self, session: &mut Session, sql: &str, parts: &Parts) -> Result<u64, ClusterError> {
-        let newest =
-            format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", parts.literals(), table(parts), parts.order("DESC"));
-        let (mut upto, mut changed, mut size, mut attempt) = (None::<Vec<String>>, 0, ASKED[0], 0);
-        let mut looked = Instant::now();
-        while let Some(last) = key(session, parts, &newest).await? {
-            let mut count = 0;
-            while upto.as_ref() != Some(&last) {
-                let end = part_end(session, parts, upto.as_deref(), &last, size).await?;
-                let began = Instant::now();
-                let sql = parts.statement(sql, upto.as_deref(), &end);
-                let rows = match few(session, &sql, size).await {
-                    Ok(Some(rows)) => rows,
-                    Ok(None) => {
-                        size = CHANGED;
-                        continue;
-                    }
-                    Err(error) if lost(&error) && attempt < TRIES => {
-                        attempt += 1;
-                        size = (size / 2).max(ASKED[1]);
-                        sleep(Duration::from_millis(10) * attempt).await;
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
-                let took = began.elapsed();
-                size = if rows * 2 > CHANGED {
-                    CHANGED
-                } else if took > ASKED_FOR {
-                    (size / 2).max(ASKED[0])
-                } else {
-                    (size * 2).min(ASKED[2])
-                };
-                (changed, count, attempt, upto) = (changed + rows, count + 1, 0, Some(end));
-                if rows > 0 {
-                    sleep(rest(took)).await;
-                }
-                wait_for_room(&mut self.nodes, &mut looked).await;
-            }
-            // Hardly a row comes while one part runs.
-            if count <= 1 {
-                break;
-            }
-        }
-        Ok(changed)
-    }
+/// How far the statement is, as of the last write in the cluster.
+async fn mark(cx: &Context<'_>, session: &mut Session, marks: &str, unit: usize) -> Result<Option<Mark>, ClusterError> {
+    let sql = format!(
+        "SET SESSION wsrep_sync_wait = 1; SELECT done, upto, last, began, changed FROM {marks} WHERE run = {} AND unit = {unit}; \
+         SET SESSION wsrep_sync_wait = 0",
+        hex_text(cx.run.id())
+    );
+    let sets = session.query_all(&sql).await?;
+    let Some(row) = sets.first().and_then(|rows| rows.iter().next()) else { return Ok(None) };
+    let key = |text: Option<String>| text.and_then(|text| serde_json::from_str::<Vec<String>>(&text).ok());
+    Ok(Some(Mark {
+        done: row.get("done")?,
+        upto: key(row.get("upto")?),
+        last: key(row.get("last")?).unwrap_or_default(),
+        began: row.get("began")?,
+        changed: row.get("changed")?,
+    }))
+}
 
-    /// How far the statement is, as of the last write in the cluster.
-    async fn mark(&self, session: &mut Session, marks: &str, unit: usize) -> Result<Option<Mark>, ClusterError> {
-        let sql = format!(
-            "SET SESSION wsrep_sync_wait = 1; SELECT done, upto, last, began, changed FROM {marks} WHERE run = {} AND unit = {unit}; \
-             SET SESSION wsrep_sync_wait = 0",
-            hex_text(&self.reporter.run)
-        );
-        let sets = session.query_all(&sql).await?;
-        let Some(row) = sets.first().and_then(|rows| rows.iter().next()) else { return Ok(None) };
-        let key = |text: Option<String>| text.and_then(|text| serde_json::from_str::<Vec<String>>(&text).ok());
-        Ok(Some(Mark {
-            done: row.get("done")?,
-            upto: key(row.get("upto")?),
-            last: key(row.get("last")?).unwrap_or_default(),
-            began: row.get("began")?,
-            changed: row.get("changed")?,
-        }))
-    }
+/// Forgets a statement's progress, so that it starts over.
+pub(in crate::engine) async fn forget_mark(cx: &Context<'_>, unit: usize) -> Result<(), ClusterError> {
+    let mut session = cx.nodes.session(0).await?;
+    let marks = marks(cx, &mut session).await?;
+    session.query(&format!("DELETE FROM {marks} WHERE run = {} AND unit = {unit}", hex_text(cx.run.id()))).await?;
+    session.close().await;
+    Ok(())
+}
 
-    /// Forgets a statement's progress, so that it starts over.
-    pub(in crate::engine) async fn forget_mark(&mut self, unit: usize) -> Result<(), ClusterError> {
-        let mut session = self.nodes.session(0).await?;
-        let marks = self.marks(&mut session).await?;
-        session
-            .query(&format!("DELETE FROM {marks} WHERE run = {} AND unit = {unit}", hex_text(&self.reporter.run)))
-            .await?;
-        session.close().await;
-        Ok(())
-    }
-
-    /// Marks the beginning, and the last key of today: rows that clients add after it are not the migration's.
-    async fn first_mark(
-        &self,
-        session: &mut Session,
-        marks: &str,
-        unit: usize,
-        parts: &Parts,
-    ) -> Result<Option<Mark>, ClusterError> {
-        let sql = format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", parts.literals(), table(parts), parts.order("DESC"));
-        let Some(last) = key(session, parts, &sql).await? else { return Ok(None) };
-        let text = hex_text(&serde_json::to_string(&last).unwrap_or_default());
-        let insert = format!(
-            "INSERT INTO {marks} (run, unit, done, last, began, changed) VALUES ({}, {unit}, 0, {text}, UNIX_TIMESTAMP(NOW(6)), 0)",
-            hex_text(&self.reporter.run)
-        );
-        session.query(&insert).await?;
-        self.mark(session, marks, unit).await
-    }
+/// Marks the beginning, and the last key of today: rows that clients add after it are not the migration's.
+async fn first_mark(
+    cx: &Context<'_>,
+    session: &mut Session,
+    marks: &str,
+    unit: usize,
+    parts: &Parts,
+) -> Result<Option<Mark>, ClusterError> {
+    let sql = format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", parts.literals(), table(parts), parts.order("DESC"));
+    let Some(last) = key(session, parts, &sql).await? else { return Ok(None) };
+    let text = hex_text(&serde_json::to_string(&last).unwrap_or_default());
+    let insert = format!(
+        "INSERT INTO {marks} (run, unit, done, last, began, changed) VALUES ({}, {unit}, 0, {text}, UNIX_TIMESTAMP(NOW(6)), 0)",
+        hex_text(cx.run.id())
+    );
+    session.query(&insert).await?;
+    mark(cx, session, marks, unit).await
 }
 
 /// Waits while another node has write sets to apply, and, as often as [`LOOK`] says, while a node has hardly any room in its redo log.

@@ -21,17 +21,19 @@ use super::journal_writer::JournalWriter;
 use super::look::provider;
 use super::notify::{News, message, send};
 use super::planner::{self, CHECK_TIMEOUT};
+use super::reporter::report_without_run;
 use super::{Signals, Way};
 use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Lane, Reply};
+use crate::event::{Event, EventSink, Stamped};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::{Direction, Text};
 use crate::plan::{DATA_LOSS, Grant, Method, Override, Plan, When};
 use crate::report::track::Board;
-use crate::run::{EventSink, Outcome, RunKind, RunState};
+use crate::run::{Outcome, RunKind, RunState};
 use crate::sql::{Dialect, tokens, without_secrets};
 
 /// How often is looked whether the lease is free.
@@ -160,7 +162,7 @@ impl<'a> Migration<'a> {
             }
             if !std::mem::replace(&mut reported, true) {
                 let text = format!("{} Waiting for it.", failure.message);
-                super::events::stamp(sink, "", Instant::now(), crate::run::Event::Waiting { text });
+                report_without_run(Event::Waiting { text }, sink);
             }
             tokio::select! {
                 () = sleep(LOOK) => {}
@@ -260,7 +262,7 @@ impl<'a> Migration<'a> {
         match carried_out {
             Ok(reply) => reply,
             Err(no) => {
-                super::tell_refusal(&no.failure, sink);
+                super::report_refusal(&no.failure, sink);
                 no.reply()
             }
         }
@@ -433,7 +435,7 @@ impl<'a> Migration<'a> {
         self.owed.pass(place);
         let text = "An earlier command has completed this statement, and did not come to its end. It is not run again."
             .to_owned();
-        super::events::stamp(sink, "", Instant::now(), crate::run::Event::Hint { text });
+        report_without_run(Event::Hint { node: None, text }, sink);
         Reply::done()
     }
 }
@@ -454,8 +456,8 @@ struct Counted<'a> {
 }
 
 impl EventSink for Counted<'_> {
-    fn event(&mut self, event: &crate::run::Stamped) {
-        if let crate::run::Event::RowsFinished { rows, .. } = event.event {
+    fn event(&mut self, event: &Stamped) {
+        if let Event::RowsFinished { rows, .. } = event.event {
             self.rows = rows;
         }
         self.sink.event(event);
@@ -534,7 +536,7 @@ async fn finish(
     signals: &mut Signals,
 ) -> Result<(), Failure> {
     let text = format!("An earlier command was cut off in run {}, which is finished first.", run.id);
-    super::events::stamp(sink, "", Instant::now(), crate::run::Event::Hint { text });
+    report_without_run(Event::Hint { node: None, text }, sink);
     let ended =
         super::take_over(Way::Forward, &super::Gone::default(), Some(&run.id), connector, settings, sink, signals)
             .await?;

@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::follow::follow;
-use super::method::copy;
-use super::tape::waits_for;
+use super::method::pt_osc;
+use super::recorder::waits_for;
 use super::twin;
 use crate::cluster::{ClusterError, Connector, Session, facts, quote_name};
 use crate::config::Settings;
@@ -352,7 +352,7 @@ async fn decided(
     let mut plan = build(drafts.clone(), &situation);
     // The tool takes its time to say that it is there, so it is asked only where it matters.
     let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
-    if plan.statements.iter().any(copies) && copy::tool_version().await.is_ok() {
+    if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
         situation.copies = true;
         plan = build(drafts, &situation);
     }
@@ -525,14 +525,14 @@ async fn copying(
     if let Some((node, _)) = seen_nodes(nodes).next() {
         let look = async |session: &mut Session| {
             for copy in plan.statements.iter().filter_map(|statement| statement.copy.as_ref()) {
-                let left = copy::leftovers(session, copy).await?;
+                let left = pt_osc::leftovers(session, copy).await?;
                 leftovers.insert(TableName::new(&copy.database, &copy.table), left);
             }
             Ok(())
         };
         connector.look(connector.node(node)?, look).await?;
     }
-    Ok(CopyFacts { tool: copy::tool_version().await, tables, leftovers })
+    Ok(CopyFacts { tool: pt_osc::tool_version().await, tables, leftovers })
 }
 
 /// The failure that findings mean for a command that wants to change something; `None` when all of them passed.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::play::{Shown, play};
-use super::super::tape::waits_for;
+use super::super::recorder::waits_for;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::ddl::Reason;
 use crate::ddl::model::{Catalog, Table};

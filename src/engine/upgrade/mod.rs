@@ -2,7 +2,6 @@
 
 mod bundle;
 mod ended;
-pub(super) mod event;
 mod forget;
 mod hosts;
 mod observe;
@@ -19,9 +18,8 @@ mod watch;
 use std::pin::Pin;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-pub use event::{EventKind, UpgradeEvent};
 pub use forget::forget;
 
 use crate::balancer::{Error, Fleet, FleetSaved};
@@ -29,46 +27,41 @@ use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::engine::active_run::ActiveRun;
 use crate::engine::journal_writer::JournalWriter;
 use crate::engine::open::{open_run, refuse_open};
+use crate::engine::reporter::report_without_run;
+use crate::event::{Event, EventSink, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults, sentences};
 use crate::plan::facts::seen_nodes;
-use crate::run::{OpenRun, RunKind};
-use crate::upgrade::{Direction, Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
+use crate::run::Direction;
+use crate::run::{OpenRun, Outcome, RunKind, RunState};
+use crate::upgrade::{Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
 use hosts::Hosts;
 use record::{read_body, run_nodes};
 use runner::{BALANCERS, Runner};
 use survey::Survey;
 
-/// What a person may ask for.
+/// The options of the command line.
 #[derive(Clone, Debug, Default)]
-pub struct Wishes {
+pub struct Options {
     /// `--to`.
     pub to: Option<String>,
     /// `--rollback`.
     pub rollback: bool,
     /// `--accept`.
     pub accept: Vec<String>,
-    /// `--confirm-each`.
-    pub confirm_each: bool,
+    /// `--confirm-each`: how the operator is asked.
+    pub confirm: Option<Confirm>,
     /// `--watch`; a run that goes on without it watches as long as first requested.
     pub watch: Option<Duration>,
     /// `--gone-balancer`.
     pub gone: Vec<String>,
 }
 
-/// What a person will have answered.
-pub type Confirmation = Pin<Box<dyn Future<Output = bool>>>;
-
-/// How an upgrade talks to the operator.
-pub trait Console {
-    /// Takes in an event. `run` is the run's id, once there is one.
-    fn tell(&self, run: Option<&str>, event: &UpgradeEvent);
-
-    /// Asks a question; `true` means yes. Must not block: the run holds its lease meanwhile.
-    fn ask(&self, question: &str) -> Confirmation;
-}
+/// Asks the operator a question; `true` means yes. Must not block: the run holds its lease meanwhile.
+pub type Confirm = fn(&str) -> Pin<Box<dyn Future<Output = bool>>>;
 
 /// What every command of `schema upgrade` works with.
 pub struct Upgrader<'a> {
@@ -76,13 +69,6 @@ pub struct Upgrader<'a> {
     connector: Connector,
     fleet: Fleet,
     hosts: Hosts,
-}
-
-/// How a run ended when it did not end with a failure.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Report {
-    /// The report for people.
-    pub text: String,
 }
 
 impl<'a> Upgrader<'a> {
@@ -101,9 +87,9 @@ impl<'a> Upgrader<'a> {
     ///
     /// # Errors
     /// When the target is not known (exit 2), or nobody can be asked (exit 4).
-    pub async fn plan(&mut self, wishes: &Wishes) -> Result<UpgradePlan, Failure> {
+    pub async fn plan(&mut self, options: &Options) -> Result<UpgradePlan, Failure> {
         let survey = self.survey().await;
-        self.plan_from(&survey, wishes)
+        self.plan_from(&survey, options)
     }
 
     /// The run that is open, of whatever kind.
@@ -118,47 +104,48 @@ impl<'a> Upgrader<'a> {
         survey::gather(self.settings, &self.connector, &self.fleet, &self.hosts).await
     }
 
-    fn plan_from(&mut self, survey: &Survey, wishes: &Wishes) -> Result<UpgradePlan, Failure> {
+    fn plan_from(&mut self, survey: &Survey, options: &Options) -> Result<UpgradePlan, Failure> {
         if seen_nodes(&survey.nodes).next().is_none() {
             let why = sentences(&faults(&survey.nodes, None));
             return Err(Failure::unobservable(format!("No node of the cluster answers. {why}")));
         }
-        let target = target(survey, wishes)?;
-        let direction = if wishes.rollback { Direction::Back } else { Direction::Forward };
+        let target = target(survey, options)?;
+        let direction = if options.rollback { Direction::Back } else { Direction::Forward };
         let mut around = survey.around.clone();
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
             around.half_done = left_open(&survey.record, &run_nodes(run));
             // A rollback goes on with the run that it takes back.
-            if wishes.rollback {
+            if options.rollback {
                 around.open_run = Ok(None);
             }
         }
-        Ok(crate::upgrade::make(&survey.nodes, &around, &target, direction, &wishes.accept))
+        Ok(crate::upgrade::make(&survey.nodes, &around, &target, direction, &options.accept))
     }
 
-    /// Upgrades, or takes back. `agree` sees the plan and the cluster's name before anything is changed.
+    /// Upgrades, or takes back. `agree` sees the plan and the cluster's name before anything is changed. Returns the
+    /// report for people.
     ///
     /// # Errors
     /// A refusal (exit 3 or 4), or how the run stopped (5, 6 or 7).
     pub async fn run(
-        &mut self,
-        wishes: &Wishes,
-        console: &dyn Console,
+        mut self,
+        options: &Options,
+        sink: &mut dyn EventSink,
         agree: impl FnOnce(&UpgradePlan, &str) -> Result<(), Failure>,
-    ) -> Result<Report, Failure> {
-        let takes_back = |open: &OpenRun| wishes.rollback && open.kind == RunKind::Upgrade;
+    ) -> Result<String, Failure> {
+        let takes_back = |open: &OpenRun| options.rollback && open.kind == RunKind::Upgrade;
         refuse_open(&self.connector, self.settings, takes_back).await?;
         let survey = self.survey().await;
-        let mut plan = self.plan_from(&survey, wishes)?;
-        plan.watch_seconds = wishes.watch.map_or(0, |watch| watch.as_secs());
+        let mut plan = self.plan_from(&survey, options)?;
+        plan.watch_seconds = options.watch.map_or(0, |watch| watch.as_secs());
         plan.settle_seconds = self.settings.upgrade.settle.as_secs_f64();
         refuse(&plan)?;
         if plan.is_done() {
-            return Ok(Report { text: format!("Every node already runs {}. Nothing was done.\n", plan.target) });
+            return Ok(format!("Every node already runs {}. Nothing was done.\n", plan.target));
         }
         agree(&plan, &self.connector.cluster_name().await)?;
         let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
-        let (writer, record) = if wishes.rollback && open {
+        let (writer, record) = if options.rollback && open {
             let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;
             let (writer, found) = taken.ok_or_else(|| {
                 Failure::refused("The open upgrade was finished by somebody else meanwhile. Nothing was changed.")
@@ -166,13 +153,13 @@ impl<'a> Upgrader<'a> {
             })?;
             // What its balancers said before is still needed; where its nodes stood is in the new plan.
             let (_, record) = read_body(found.last.map(|(.., body)| body));
-            if let Err(error) = self.balancers_of(&record, &wishes.gone) {
+            if let Err(error) = self.balancers_of(&record, &options.gone) {
                 return Err(writer.leave_open(&found.run, error).await);
             }
             (writer, record.into_iter().filter(|entry| matches!(entry, Entry::Note { .. })).collect())
         } else {
-            self.balancers_of(&[], &wishes.gone)?;
-            let verb = if wishes.rollback { "roll back" } else { "upgrade" };
+            self.balancers_of(&[], &options.gone)?;
+            let verb = if options.rollback { "roll back" } else { "upgrade" };
             let new = NewRun {
                 kind: RunKind::Upgrade,
                 title: format!("{verb} {} nodes to {}", plan.turns().len(), plan.target),
@@ -180,8 +167,8 @@ impl<'a> Upgrader<'a> {
             };
             (JournalWriter::begin(&self.connector, self.settings, new).await?, Vec::new())
         };
-        let machine = Machine::new(plan.turns(), wishes.confirm_each);
-        self.drive(writer, plan, record, machine, wishes, console).await
+        let machine = Machine::new(plan.turns(), options.confirm.is_some());
+        self.drive(writer, plan, record, machine, options, sink).await
     }
 
     /// Goes on with the upgrade that stopped. `agree` gets what it is, and the cluster's name, before anything is changed.
@@ -189,11 +176,11 @@ impl<'a> Upgrader<'a> {
     /// # Errors
     /// As [`Upgrader::run`]; also when there is none (exit 3).
     pub async fn resume(
-        &mut self,
-        wishes: &Wishes,
-        console: &dyn Console,
+        mut self,
+        options: &Options,
+        sink: &mut dyn EventSink,
         agree: impl FnOnce(&str, &str) -> Result<(), Failure>,
-    ) -> Result<Report, Failure> {
+    ) -> Result<String, Failure> {
         if let Some(found) = JournalWriter::look(&self.connector, self.settings, RunKind::Upgrade).await? {
             agree(&format!("Run {}: {}.", found.run.id, found.run.title), &self.connector.cluster_name().await)?;
         }
@@ -205,7 +192,7 @@ impl<'a> Upgrader<'a> {
             );
         };
         let (recorded, record) = read_body(found.last.map(|(.., body)| body));
-        if let Err(error) = self.balancers_of(&record, &wishes.gone) {
+        if let Err(error) = self.balancers_of(&record, &options.gone) {
             return Err(writer.leave_open(&found.run, error).await);
         }
         let plan = recorded.or_else(|| serde_json::from_value(found.run.plan).ok());
@@ -220,8 +207,8 @@ impl<'a> Upgrader<'a> {
         };
         let order: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
         let seen = runner::observed(&self.connector, &plan.target).await;
-        let machine = Machine::resume(plan.turns(), &order, &record, &seen, wishes.confirm_each);
-        self.drive(writer, plan, record, machine, wishes, console).await
+        let machine = Machine::resume(plan.turns(), &order, &record, &seen, options.confirm.is_some());
+        self.drive(writer, plan, record, machine, options, sink).await
     }
 
     /// Sees that this configuration has every balancer that a node of the run is out of, but those that exist no more.
@@ -235,24 +222,23 @@ impl<'a> Upgrader<'a> {
     }
 
     async fn drive(
-        &mut self,
+        mut self,
         writer: JournalWriter,
         plan: UpgradePlan,
         record: Vec<Entry>,
         machine: Machine,
-        wishes: &Wishes,
-        console: &dyn Console,
-    ) -> Result<Report, Failure> {
+        options: &Options,
+        sink: &mut dyn EventSink,
+    ) -> Result<String, Failure> {
         self.hosts.set_version(&plan.target.text);
         let nodes = glance_all(&self.connector).await;
         if seen_nodes(&nodes).any(|(_, facts)| evicts(&facts.provider_options)) {
             self.hosts.without_join_options();
         }
-        self.fleet.ask_before_repairs(writer.permit());
-        let run = (writer, plan, record);
-        let runner = Runner::new(self.settings, &self.connector, &self.fleet, &self.hosts, run, console)?;
-        let watch = wishes.watch.unwrap_or(Duration::from_secs(runner.plan.watch_seconds));
-        runner.drive(machine, watch).await
+        let run = ActiveRun::new(&self.connector, self.fleet, writer, sink);
+        let runner = Runner::new(self.settings, &self.connector, &self.hosts, run, plan, record)?;
+        let watch = options.watch.unwrap_or(Duration::from_secs(runner.plan.watch_seconds));
+        runner.drive(machine, watch, options.confirm.unwrap_or(|_| Box::pin(async { false }))).await
     }
 }
 
@@ -305,8 +291,8 @@ pub async fn status(connector: &Connector, settings: &Settings) -> Result<Option
     })))
 }
 
-fn target(survey: &Survey, wishes: &Wishes) -> Result<Target, Failure> {
-    if let Some(text) = &wishes.to {
+fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
+    if let Some(text) = &options.to {
         let asked = Target::parse(text).map_err(|why| Failure::usage(format!("--to: {why}.")))?;
         // The package's own spelling is what a package manager wants to hear.
         let offered = survey.around.offered.values().filter_map(|text| Target::parse(text).ok());
@@ -316,7 +302,7 @@ fn target(survey: &Survey, wishes: &Wishes) -> Result<Target, Failure> {
         // A three-part version matches any package revision.
         return Ok(same.map_or(asked, |offered| Target { revision: None, ..offered }));
     }
-    if wishes.rollback {
+    if options.rollback {
         let plan: Option<UpgradePlan> =
             survey.last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
         let before = plan.filter(|plan| plan.direction == Direction::Forward).and_then(|plan| {
@@ -354,6 +340,17 @@ pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
         failure = failure.hint(format!("{}: {}{accept}", check.code, check.text));
     }
     Err(failure.next("schema upgrade plan"))
+}
+
+/// The last event of a run. `times` says where the time went.
+fn finished(outcome: RunState, code: ExitCode, text: &str, times: Map<String, Value>) -> Event {
+    let event = UpgradeEvent::RunFinished { outcome, exit_code: code.number(), times };
+    Event::Upgrade { event, node: None, text: text.to_owned() }
+}
+
+/// Reports the end of a command without a run, for those who read events only.
+pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
+    report_without_run(finished(Outcome::without_run(code).into(), code, text, Map::new()), sink);
 }
 
 /// Whether a step takes the node's server away from its clients.

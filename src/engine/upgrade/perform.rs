@@ -5,16 +5,17 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::event::{EventKind, UpgradeEvent};
 use super::runner::{BEFORE, DIFFERED, Runner};
 use super::{observe, schema};
 use crate::cluster::facts::glance_all;
+use crate::event::{Event, UpgradeEvent};
 use crate::failure::sentence;
 use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
+use crate::run::Direction;
 use crate::upgrade::{
-    Direction, OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, forecast, needs_what_fails,
-    read_log, spares,
+    OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, forecast, needs_what_fails, read_log,
+    spares,
 };
 
 /// How long a state that passes by itself (a donor, a node that catches up) is waited for.
@@ -26,12 +27,12 @@ const EVERY: Duration = Duration::from_millis(100);
 /// How much longer than the last node a node may be away.
 const AWAY_MARGIN: f64 = 1.5;
 
-/// What a step has to say for itself.
-pub(super) type Said = Result<String, String>;
+/// What a step notes in the journal, or why it failed.
+pub(super) type StepNote = Result<String, String>;
 
 impl Runner<'_> {
     /// The whole cluster is healthy and can spare the node.
-    pub(super) async fn check(&mut self, node: &str) -> Said {
+    pub(super) async fn check(&mut self, node: &str) -> StepNote {
         let mut nodes = self.wait_healthy().await?;
         if let Some((when, earlier)) = self.last_look.take() {
             observe::rate(&mut nodes, &earlier, when.elapsed());
@@ -54,8 +55,8 @@ impl Runner<'_> {
             ),
             TransferForecast::Unknown => "It is unknown how it will come back. Expect a full transfer.".to_owned(),
         };
-        let kind = EventKind::TransferForecast { forecast: expected, window_seconds: window, away_seconds: away };
-        self.tell(UpgradeEvent::node(kind, node, text));
+        let kind = UpgradeEvent::TransferForecast { forecast: expected, window_seconds: window, away_seconds: away };
+        self.report(kind, node, text);
         let from = seen_node(&nodes, node).map(|facts| facts.version);
         let refused = spares(&nodes, node);
         self.last_look = Some((Instant::now(), nodes));
@@ -72,7 +73,7 @@ impl Runner<'_> {
     }
 
     /// The node's state goes into the bundle and, as far as a later process needs it, into the journal.
-    pub(super) async fn capture(&mut self, name: &str) -> Said {
+    pub(super) async fn capture(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
         let all = schema::read(self.connector).await?;
@@ -96,12 +97,12 @@ impl Runner<'_> {
             self.hint(name, format!("Its error log cannot be read ({why}), so it will be unknown how it comes back."));
         }
         let file = self.keep_state(name, "before", Some(&mine), &log).await?;
-        self.tell(UpgradeEvent::node(EventKind::StateCaptured, name, format!("Its state is in {}.", file.display())));
+        self.report(UpgradeEvent::StateCaptured, name, format!("Its state is in {}.", file.display()));
         Ok(String::new())
     }
 
     /// The error log since the start holds nothing bad.
-    pub(super) async fn read_log(&mut self, name: &str) -> Said {
+    pub(super) async fn read_log(&mut self, name: &str) -> StepNote {
         let log = match self.log(name).await {
             Ok(log) => log,
             Err(why) => {
@@ -112,7 +113,7 @@ impl Runner<'_> {
         let reading = read_log(&log);
         for bad in &reading.bad {
             let text = format!("{}: {} [{}]", bad.name, bad.meaning, bad.line);
-            self.tell(UpgradeEvent::node(EventKind::BadLine { severity: bad.severity }, name, text));
+            self.report(UpgradeEvent::BadLine { severity: bad.severity }, name, text);
         }
         let worst: Vec<String> = reading
             .bad
@@ -123,12 +124,12 @@ impl Runner<'_> {
         if !worst.is_empty() {
             return Err(format!("The error log of {name} says: {}.", worst.join("; ")));
         }
-        self.tell(UpgradeEvent::node(EventKind::LogRead, name, "Its error log has no errors since the start."));
+        self.report(UpgradeEvent::LogRead, name, "Its error log has no errors since the start.");
         Ok(String::new())
     }
 
     /// Versions, protocols, settings and schema are what they should be.
-    pub(super) async fn verify(&mut self, name: &str) -> Said {
+    pub(super) async fn verify(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
         let target = &self.plan.target;
@@ -147,8 +148,8 @@ impl Runner<'_> {
         }
         let provider = facts.provider_version.as_str();
         let text = format!("It runs {target} with provider {provider}; settings and schema are as before.");
-        let kind = EventKind::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
-        self.tell(UpgradeEvent::node(kind, name, text));
+        let kind = UpgradeEvent::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
+        self.report(kind, name, text);
         Ok(String::new())
     }
 
@@ -227,13 +228,14 @@ impl Runner<'_> {
     }
 
     /// The node is Synced and its queue is empty, three looks in a row.
-    pub(super) async fn catch_up(&mut self, name: &str) -> Said {
+    pub(super) async fn catch_up(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
-        let mut good = 0;
+        let (mut good, mut longest) = (0, 0);
         let mut reported = Instant::now();
         while good < 3 {
             let node = self.look_at(name).await;
             let queue = node.facts.as_ref().ok().map(|facts| facts.recv_queue);
+            longest = longest.max(queue.unwrap_or_default());
             let faults = faults_of(&node);
             let there = faults.is_empty() && queue == Some(0);
             good = if there { good + 1 } else { 0 };
@@ -241,28 +243,28 @@ impl Runner<'_> {
                 let queue = queue.map_or("unknown".to_owned(), |queue| queue.to_string());
                 return Err(format!("{name} did not catch up in time: its queue is {queue}. {}", sentences(&faults)));
             }
-            if good == 0 && reported.elapsed() > Duration::from_secs(2) {
+            if let Some(queue) = queue.filter(|_| good == 0 && reported.elapsed() > Duration::from_secs(2)) {
                 reported = Instant::now();
-                let text = format!("Its queue holds {} write sets.", queue.unwrap_or_default());
-                self.tell(UpgradeEvent::node(EventKind::CatchUpProgress { queue }, name, text));
+                self.run.reporter.report(Event::CatchUpProgress { node: name.to_owned(), queue });
             }
             if good < 3 {
                 sleep(EVERY / 2).await;
             }
         }
-        self.tell(UpgradeEvent::node(EventKind::CaughtUp, name, "It is Synced and its queue is empty."));
+        let seconds = begun.elapsed().as_secs_f64();
+        self.run.reporter.report(Event::CaughtUp { node: name.to_owned(), seconds, queue: longest });
         Ok(String::new())
     }
 
     /// The balancers that send the node no sessions although they did when the plan was made.
     pub(super) async fn missing_in(&self, name: &str) -> Result<Vec<String>, String> {
-        let mut out = self.fleet.out_of(name).await.map_err(|error| error.to_string())?;
+        let mut out = self.run.fleet.out_of(name).await.map_err(|error| error.to_string())?;
         out.retain(|balancer| !self.plan.found_out_of(balancer, name));
         Ok(out)
     }
 
     /// The node serves for a while.
-    pub(super) async fn settle(&mut self, name: &str) -> Said {
+    pub(super) async fn settle(&mut self, name: &str) -> StepNote {
         let until = Instant::now() + self.settings.upgrade.settle;
         let mut looked = Instant::now();
         while Instant::now() < until && !self.is_stopping() {
@@ -275,19 +277,19 @@ impl Runner<'_> {
                 }
             }
         }
-        self.tell(UpgradeEvent::node(EventKind::Settled, name, "It served without trouble."));
+        self.report(UpgradeEvent::Settled, name, "It served without trouble.");
         Ok(String::new())
     }
 
     /// The whole cluster is still healthy.
-    pub(super) async fn health(&mut self, name: &str) -> Said {
+    pub(super) async fn health(&mut self, name: &str) -> StepNote {
         let nodes = self.wait_healthy().await?;
         let out = self.missing_in(name).await?;
         if !out.is_empty() {
             return Err(format!("{} sends no sessions to {name}.", out.join(" and ")));
         }
         self.last_look = Some((Instant::now(), nodes));
-        self.tell(UpgradeEvent::node(EventKind::Healthy, name, "The whole cluster is healthy."));
+        self.report(UpgradeEvent::Healthy, name, "The whole cluster is healthy.");
         Ok(String::new())
     }
 

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::event::{EventKind, UpgradeEvent};
 use super::hosts::Command;
-use super::perform::Said;
+use super::perform::StepNote;
 use super::runner::Runner;
 use crate::cluster::facts::glance_all;
+use crate::event::UpgradeEvent;
 use crate::host::{Finished, Output};
 use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeState, seen_nodes};
@@ -25,7 +25,7 @@ const OTHERS_SEE: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
     /// What can be done while the node still serves.
-    pub(super) async fn prepare(&mut self, name: &str) -> Said {
+    pub(super) async fn prepare(&mut self, name: &str) -> StepNote {
         if !self.hosts.has(Command::Prepare) {
             return Ok(String::new());
         }
@@ -35,12 +35,12 @@ impl Runner<'_> {
         }
         let seconds = finished.took.as_secs_f64();
         let text = format!("{} is at hand after {seconds:.1} s.", self.plan.target.text);
-        self.tell(UpgradeEvent::node(EventKind::Prepared { seconds }, name, text));
+        self.report(UpgradeEvent::Prepared { seconds }, name, text);
         Ok(String::new())
     }
 
     /// The server stops cleanly. Where none answers, one that is starting or waits for a state transfer is stopped too.
-    pub(super) async fn stop(&mut self, name: &str) -> Said {
+    pub(super) async fn stop(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         if let Ok(facts) = &node.facts {
             let shutdown = facts.global("innodb_fast_shutdown").unwrap_or("not known");
@@ -77,7 +77,7 @@ impl Runner<'_> {
         self.wait_left(name).await?;
         let seconds = begun.elapsed().as_secs_f64();
         let text = format!("Its server has stopped after {seconds:.1} s.");
-        self.tell(UpgradeEvent::node(EventKind::ServerStopped { seconds }, name, text));
+        self.report(UpgradeEvent::ServerStopped { seconds }, name, text);
         Ok(String::new())
     }
 
@@ -104,7 +104,7 @@ impl Runner<'_> {
     }
 
     /// The binaries are replaced.
-    pub(super) async fn install(&mut self, name: &str) -> Said {
+    pub(super) async fn install(&mut self, name: &str) -> StepNote {
         // Replacing the files of a running server is how crashes are made.
         if self.look_at(name).await.facts.is_ok() || self.end_of(name, None).await == End::Lives {
             return Err(format!("The server of {name} runs again: somebody has started it."));
@@ -115,12 +115,12 @@ impl Runner<'_> {
         }
         let seconds = finished.took.as_secs_f64();
         let text = format!("{} is installed after {seconds:.1} s.", self.plan.target.text);
-        self.tell(UpgradeEvent::node(EventKind::Installed { seconds }, name, text));
+        self.report(UpgradeEvent::Installed { seconds }, name, text);
         Ok(String::new())
     }
 
     /// The configuration is adapted and checked.
-    pub(super) async fn configure(&mut self, name: &str) -> Said {
+    pub(super) async fn configure(&mut self, name: &str) -> StepNote {
         for (command, what) in [(Command::Configure, "configure"), (Command::CheckConfig, "check_config")] {
             if !self.hosts.has(command) {
                 continue;
@@ -134,12 +134,12 @@ impl Runner<'_> {
                 ));
             }
         }
-        self.tell(UpgradeEvent::node(EventKind::Configured, name, "Its configuration is ready."));
+        self.report(UpgradeEvent::Configured, name, "Its configuration is ready.");
         Ok(String::new())
     }
 
     /// The server starts. A service manager may only come back once the node has joined, so progress is shown here too.
-    pub(super) async fn start(&mut self, name: &str) -> Said {
+    pub(super) async fn start(&mut self, name: &str) -> StepNote {
         // Again, for a run that goes on here.
         self.shorten_timers().await?;
         let begun = Instant::now();
@@ -149,7 +149,7 @@ impl Runner<'_> {
             loop {
                 tokio::select! {
                     finished = &mut work => break finished,
-                    () = sleep(LOG_EVERY) => self.tell_progress(name, begun).await,
+                    () = sleep(LOG_EVERY) => self.report_progress(name, begun).await,
                 }
             }
         };
@@ -159,12 +159,12 @@ impl Runner<'_> {
         }
         let seconds = begun.elapsed().as_secs_f64();
         let text = format!("Its server was started after {seconds:.1} s.");
-        self.tell(UpgradeEvent::node(EventKind::ServerStarted { seconds }, name, text));
+        self.report(UpgradeEvent::ServerStarted { seconds }, name, text);
         Ok(String::new())
     }
 
     /// The node has what it had missed and belongs to the cluster again.
-    pub(super) async fn join(&mut self, name: &str) -> Said {
+    pub(super) async fn join(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
         let mut read_at = Instant::now();
         let mut last_log: Option<(Instant, String)> = None;
@@ -192,7 +192,7 @@ impl Runner<'_> {
                     if node.facts.is_err() && ended && unchanged_for > GONE_FOR_GOOD {
                         return Err(format!("The server of {name} has ended.{}", log_summary(&reading)));
                     }
-                    self.tell_reading(name, &reading, begun);
+                    self.report_reading(name, &reading, begun);
                 }
             }
             sleep(EVERY).await;
@@ -216,12 +216,12 @@ impl Runner<'_> {
             _ => format!("It came back in {seconds:.1} s; its log does not say how."),
         };
         self.joins.insert(name.to_owned(), how.to_owned());
-        self.tell(UpgradeEvent::node(EventKind::Joined { transfer: how, seconds, write_sets }, name, text));
+        self.report(UpgradeEvent::Joined { transfer: how, seconds, write_sets }, name, text);
         Ok(how.to_owned())
     }
 
     /// The system tables are brought to the version.
-    pub(super) async fn upgrade_tables(&mut self, name: &str) -> Said {
+    pub(super) async fn upgrade_tables(&mut self, name: &str) -> StepNote {
         if !self.hosts.has(Command::UpgradeTables) {
             self.hint(name, "There is no upgrade_tables command; the system tables stay as they are.");
             return Ok(String::new());
@@ -230,7 +230,7 @@ impl Runner<'_> {
         if !finished.succeeded() {
             return Err(format!("The upgrade_tables command failed on {name}: {}.", finished.why()));
         }
-        self.tell(UpgradeEvent::node(EventKind::TablesUpgraded, name, "Its system tables are of this version."));
+        self.report(UpgradeEvent::TablesUpgraded, name, "Its system tables are of this version.");
         Ok(String::new())
     }
 
@@ -238,24 +238,24 @@ impl Runner<'_> {
     async fn command(&self, name: &str, command: Command) -> Finished {
         self.hosts
             .run(name, command, |Output { error, line }| {
-                self.tell(UpgradeEvent::node(EventKind::Output { stderr: *error }, name, line.clone()));
+                self.report(UpgradeEvent::Output { stderr: *error }, name, line.clone());
             })
             .await
     }
 
-    async fn tell_progress(&self, name: &str, begun: Instant) {
+    async fn report_progress(&self, name: &str, begun: Instant) {
         if let Ok(log) = self.log(name).await {
-            self.tell_reading(name, &read_log(&log), begun);
+            self.report_reading(name, &read_log(&log), begun);
         }
     }
 
-    fn tell_reading(&self, name: &str, reading: &LogReading, begun: Instant) {
+    fn report_reading(&self, name: &str, reading: &LogReading, begun: Instant) {
         let state = reading.state.as_deref().unwrap_or("starting");
         let percent =
             reading.percent.map_or(String::new(), |percent| format!(", {percent:.0} % of the missing write sets"));
         let text = format!("{state}{percent}, {:.0} s.", begun.elapsed().as_secs_f64());
-        let kind = EventKind::JoinProgress { state: state.to_owned(), percent: reading.percent };
-        self.tell(UpgradeEvent::node(kind, name, text));
+        let kind = UpgradeEvent::JoinProgress { state: state.to_owned(), percent: reading.percent };
+        self.report(kind, name, text);
     }
 
     async fn bad_lines(&self, name: &str) -> String {

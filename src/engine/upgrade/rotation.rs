@@ -1,16 +1,15 @@
-//! A node leaves the load balancers, stays out of them for as long as it must, and comes back.
+//! The steps that take a node out of the load balancers and put it back, and what the journal keeps for that.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::event::{EventKind, UpgradeEvent};
-use super::perform::Said;
+use super::perform::StepNote;
 use super::runner::{BALANCERS, Runner};
-use crate::balancer::{Error, FleetSaved, Rules, Trouble, Watch};
-use crate::engine::clients::{ProcessList, Unlisted};
-use crate::engine::in_service::give_back;
+use crate::balancer::{FleetSaved, Rules, Trouble};
+use crate::engine::rotation;
+use crate::event::UpgradeEvent;
 use crate::failure::sentence;
 use crate::plan::AfterDrainTimeout;
 use crate::upgrade::StepResult;
@@ -22,8 +21,8 @@ const EVERY: Duration = Duration::from_millis(250);
 
 impl Runner<'_> {
     /// The node leaves the load balancers, and its sessions with it.
-    pub(super) async fn drain(&mut self, name: &str) -> Said {
-        if self.fleet.labels().next().is_none() {
+    pub(super) async fn drain(&mut self, name: &str) -> StepNote {
+        if self.run.fleet.labels().next().is_none() {
             self.hint(name, "There is no load balancer; its clients will see the server stop.");
             return Ok(String::new());
         }
@@ -31,52 +30,41 @@ impl Runner<'_> {
         let mut saved = match self.snapshot(name).await? {
             Some(saved) => {
                 // It was drained by an earlier attempt. What was true of the others then need not be true now.
-                self.fleet.spare(name).await.map_err(|error| error.to_string())?;
+                self.run.fleet.spare(name).await.map_err(|error| error.to_string())?;
                 saved
             }
             None => {
-                let saved = self.fleet.remember(name).await.map_err(|error| error.to_string())?;
+                let saved = self.run.fleet.remember(name).await.map_err(|error| error.to_string())?;
                 self.remember(name, BALANCERS, json!(saved)).await?;
                 saved
             }
         };
-        self.tell(UpgradeEvent::node(EventKind::DrainStarted, name, "It gets no new sessions."));
         self.touched = true;
-        self.fleet.drain(&saved).await.map_err(|error| error.to_string())?;
+        rotation::drain(&self.run, &saved).await.map_err(|error| error.to_string())?;
         self.held = Some(name.to_owned());
-        let policy = &self.settings.policy;
-        let rules = Rules::from(policy);
-        let unlisted = self.fleet.consent().is_some();
-        let emptied = if unlisted {
+        let rules = Rules::from(&self.settings.policy);
+        // The process list does not show which clients came through a balancer. The balancers count theirs.
+        let unlisted = self.run.fleet.consent().is_some();
+        let mut session = if unlisted {
             self.hint(name, "Clients that do not come through a load balancer will see the server stop.");
-            // Which of the node's clients came through a balancer its process list does not show; the balancers count theirs.
-            self.fleet.wait_until_empty(&mut saved, &mut Unlisted, rules, |_| {}).await
+            None
         } else {
-            let monitors = self.fleet.monitors().await.map_err(|error| error.to_string())?;
-            let session = self.connector.observer(self.node(name)?).await;
-            let mut session = session.map_err(|error| error.to_string())?;
-            let ours = self.sampler.as_ref().and_then(|sampler| sampler.keep_out(name));
-            let mut clients = ProcessList::new(&mut session, ours.into_iter().collect(), monitors);
-            let emptied = self.fleet.wait_until_empty(&mut saved, &mut clients, rules, |_| {}).await;
-            session.close().await;
-            emptied
+            Some(self.connector.observer(self.node(name)?).await.map_err(|error| error.to_string())?)
         };
+        let emptied = rotation::wait_until_empty(&self.run, &mut saved, session.as_mut(), Vec::new(), rules).await;
+        if let Some(session) = session {
+            session.close().await;
+        }
         self.keep_snapshot(name, &saved).await?;
-        let emptied = match emptied {
+        match emptied {
+            Ok(emptied) => {
+                rotation::report_drained(&self.run, name, begun, &emptied);
+            }
             Err(error) if unlisted && error.trouble == Trouble::Stayed && rules.then == AfterDrainTimeout::CloseAll => {
                 self.hint(name, format!("{error} They will see the server stop: after_drain_timeout is close-all."));
-                return Ok(String::new());
             }
-            emptied => emptied,
-        };
-        let emptied = emptied.map_err(|error| {
-            let hints: String = error.hints.iter().map(|hint| format!(" {hint}")).collect();
-            format!("{error}{hints}")
-        })?;
-        let closed = emptied.closed_idle + emptied.closed_busy;
-        let seconds = begun.elapsed().as_secs_f64();
-        let text = format!("No session is left on it after {seconds:.1} s.");
-        self.tell(UpgradeEvent::node(EventKind::Drained { seconds, closed }, name, text));
+            Err(error) => return Err(error.with_hints()),
+        }
         Ok(String::new())
     }
 
@@ -85,10 +73,10 @@ impl Runner<'_> {
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
         let begun = Instant::now();
         while let Some(saved) = self.saved(name) {
-            let watch = match self.fleet.extend(&saved).await {
+            let watch = match self.run.fleet.extend(&saved).await {
                 Ok(mut saved) => {
                     self.keep_snapshot(name, &saved).await?;
-                    let watch = self.look_again(&mut saved).await;
+                    let watch = rotation::keep_drained(&mut self.run, &mut saved).await;
                     self.keep_snapshot(name, &saved).await?;
                     watch
                 }
@@ -96,7 +84,9 @@ impl Runner<'_> {
             };
             match watch {
                 Ok(watch) => {
-                    self.tell_repaired(name, watch);
+                    if let Some(came @ 1..) = watch.sessions {
+                        self.hint(name, format!("{came} session(s) connected although it was drained."));
+                    }
                     break;
                 }
                 Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => sleep(EVERY).await,
@@ -117,30 +107,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// A drain lets persistent sessions through, so a node whose drain was set again is also shut.
-    async fn look_again(&self, saved: &mut FleetSaved) -> Result<Watch, Error> {
-        let watch = self.fleet.watch(saved).await?;
-        if !watch.repaired.is_empty() && watch.sessions == Some(0) {
-            self.fleet.shut(saved).await?;
-        }
-        Ok(watch)
-    }
-
-    fn tell_repaired(&self, name: &str, watch: Watch) {
-        let came = watch.sessions.filter(|sessions| *sessions > 0);
-        for text in &watch.repaired {
-            self.hint(name, text.clone());
-        }
-        if let Some(came) = came {
-            self.hint(name, format!("{came} session(s) connected although it was drained."));
-        }
-    }
-
     /// The node is back in the load balancers.
-    pub(super) async fn admit(&mut self, name: &str) -> Said {
+    pub(super) async fn admit(&mut self, name: &str) -> StepNote {
+        let begun = Instant::now();
         match self.snapshot(name).await? {
             Some(saved) => {
-                give_back(self.connector, self.fleet, &saved).await.map_err(|error| error.to_string())?;
+                rotation::put_back(&mut self.run, &saved).await.map_err(|error| error.to_string())?;
                 self.forget(name).await;
             }
             None => {
@@ -153,10 +125,7 @@ impl Runner<'_> {
                 }
             }
         }
-        if let Some(sampler) = &self.sampler {
-            sampler.let_in(name);
-        }
-        self.tell(UpgradeEvent::node(EventKind::Admitted, name, "It is back in service."));
+        rotation::report_admitted(&self.run, name, begun);
         Ok(String::new())
     }
 
@@ -164,25 +133,16 @@ impl Runner<'_> {
     pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
         // What can be put back is put back, even where one of the balancers is out of sight.
         let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved(node));
-        let done = match &saved {
-            Some(saved) => {
-                self.touched = true;
-                give_back(self.connector, self.fleet, saved).await
+        if let Some(saved) = saved {
+            self.touched = true;
+            if let Err(error) = rotation::put_back(&mut self.run, &saved).await {
+                let left = error.left.iter().map(|left| format!(" {}", sentence(left))).collect::<String>();
+                let reason = sentence(format!("{node} could not be put back: {error}")) + &left;
+                return StepResult::Failed { reason, serving: false };
             }
-            None => Ok(()),
-        };
-        if let Err(error) = done {
-            let left = error.left.iter().map(|left| format!(" {}", sentence(left))).collect::<String>();
-            let reason = sentence(format!("{node} could not be put back: {error}")) + &left;
-            return StepResult::Failed { reason, serving: false };
-        }
-        if saved.is_some() {
             self.forget(node).await;
         }
-        if let Some(sampler) = &self.sampler {
-            sampler.let_in(node);
-        }
-        self.tell(UpgradeEvent::node(EventKind::PutBack, node, format!("{node} is back in service, as it was.")));
+        self.report(UpgradeEvent::PutBack, node, format!("{node} is back in service, as it was."));
         StepResult::Done { note: String::new(), seconds_milli: 0 }
     }
 
@@ -196,7 +156,7 @@ impl Runner<'_> {
     /// What the balancers said of the node before it was drained, with what has come into the configuration since.
     async fn snapshot(&mut self, name: &str) -> Result<Option<FleetSaved>, String> {
         let Some(saved) = self.saved(name) else { return Ok(None) };
-        let extended = self.fleet.extend(&saved).await.map_err(|error| error.to_string())?;
+        let extended = self.run.fleet.extend(&saved).await.map_err(|error| error.to_string())?;
         self.keep_snapshot(name, &extended).await?;
         Ok(Some(extended))
     }

@@ -8,18 +8,16 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
 use super::bundle::Bundle;
-use super::event::{EventKind, UpgradeEvent};
 use super::hosts::Hosts;
 use super::schema::Fingerprints;
-use super::{Console, Report, observe, takes_out};
-use crate::balancer::Fleet;
+use super::{Confirm, finished, observe, takes_out};
 use crate::cluster::facts::{glance, glance_all};
 use crate::cluster::{Connector, Node};
 use crate::config::Settings;
 use crate::engine::Signals;
-use crate::engine::journal_writer::{JournalError, JournalWriter};
-use crate::engine::sampler::Sampler;
-use crate::engine::tape::Tape;
+use crate::engine::active_run::ActiveRun;
+use crate::engine::journal_writer::JournalError;
+use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::faults_of;
 use crate::plan::facts::{NodeObservation, Unseen};
@@ -41,9 +39,8 @@ pub(super) const DIFFERED: &str = "differed";
 pub(super) struct Runner<'a> {
     pub(super) settings: &'a Settings,
     pub(super) connector: &'a Connector,
-    pub(super) fleet: &'a Fleet,
+    pub(super) run: ActiveRun<'a>,
     pub(super) hosts: &'a Hosts,
-    pub(super) console: &'a dyn Console,
     pub(super) plan: UpgradePlan,
     pub(super) bundle: Bundle,
     /// The last look at all nodes, for rates.
@@ -59,45 +56,36 @@ pub(super) struct Runner<'a> {
     failed_at: Option<String>,
     /// Becomes 1 with the first signal and 2 with the second.
     pub(super) signals: watch::Receiver<u8>,
-    writer: JournalWriter,
-    run: String,
     record: Vec<Entry>,
-    avoided: Option<String>,
-    begun: Instant,
     /// By node and step, in seconds.
     seconds: BTreeMap<String, BTreeMap<&'static str, f64>>,
     /// By node: how it came back.
     pub(super) joins: BTreeMap<String, String>,
     pub(super) watched: Option<String>,
-    tape: Tape,
-    pub(super) sampler: Option<Sampler>,
 }
 
 /// Why the loop ended before the machine did.
 enum Broken {
     /// The second signal.
     Aborted,
-    JournalWriter(JournalError),
+    Journal(JournalError),
 }
 
 impl<'a> Runner<'a> {
     pub(super) fn new(
         settings: &'a Settings,
         connector: &'a Connector,
-        fleet: &'a Fleet,
         hosts: &'a Hosts,
-        (writer, plan, record): (JournalWriter, UpgradePlan, Vec<Entry>),
-        console: &'a dyn Console,
+        run: ActiveRun<'a>,
+        plan: UpgradePlan,
+        record: Vec<Entry>,
     ) -> Result<Self, Failure> {
-        let run = writer.run().to_owned();
         Ok(Self {
             settings,
             connector,
-            fleet,
             hosts,
-            console,
             plan,
-            bundle: Bundle::new(&settings.upgrade.bundles, &run),
+            bundle: Bundle::new(&settings.upgrade.bundles, run.id()),
             last_look: None,
             away: None,
             stopped_at: None,
@@ -105,42 +93,40 @@ impl<'a> Runner<'a> {
             touched: false,
             failed_at: None,
             signals: listen()?,
-            writer,
             run,
             record,
-            avoided: None,
-            begun: Instant::now(),
             seconds: BTreeMap::new(),
             joins: BTreeMap::new(),
             watched: None,
-            tape: Tape::for_run(),
-            sampler: None,
         })
     }
 
-    /// Runs the machine to its end.
-    pub(super) async fn drive(mut self, mut machine: Machine, watch: Duration) -> Result<Report, Failure> {
+    /// Runs the machine to its end. Returns the report for people.
+    pub(super) async fn drive(
+        mut self,
+        mut machine: Machine,
+        watch: Duration,
+        confirm: Confirm,
+    ) -> Result<String, Failure> {
         let upgrade = &self.settings.upgrade;
         let (away, settle) = (upgrade.expected_away.as_secs_f64(), upgrade.settle.as_secs_f64());
         let legs = upgrade_legs(&self.plan, away, settle, watch.as_secs_f64());
         let nodes: Vec<String> = self.plan.nodes.iter().map(|node| node.name.clone()).collect();
-        self.tape.begin(nodes.clone(), legs, &self.settings.notify);
-        self.sampler = Some(Sampler::start(self.connector, &self.tape));
-        self.writer.record(self.tape.clone()).await;
-        let text = format!("Run {}: {} nodes go to {}.", self.run, nodes.len(), self.plan.target);
-        self.tell(UpgradeEvent::run(EventKind::RunStarted { target: self.plan.target.text.clone(), nodes }, text));
+        self.run.record(nodes.clone(), legs, &self.settings.notify).await;
+        let (title, target) =
+            (format!("{} nodes to {}", nodes.len(), self.plan.target.text), Some(self.plan.target.text.clone()));
+        let started = event::Event::RunStarted { command: "upgrade", title, statements: 0, passes: 0, nodes, target };
+        self.run.reporter.report(started);
         for check in &self.plan.checks {
-            let kind = EventKind::Check { code: check.code.clone(), finding: check.verdict };
-            self.tell(UpgradeEvent::run(kind, format!("{}: {}", check.code, check.text)));
+            let kind = UpgradeEvent::Check { code: check.code.clone(), finding: check.verdict };
+            self.report_all(kind, format!("{}: {}", check.code, check.text));
         }
         let mut effect = machine.begin();
         let ending = loop {
             let done = match effect {
                 Effect::Finish(ending) => break Ok(ending),
-                Effect::Record(entry) => {
-                    self.write(entry).await.map(|()| Event::Recorded).map_err(Broken::JournalWriter)
-                }
-                Effect::Ask { node } => self.ask(&node).await,
+                Effect::Record(entry) => self.write(entry).await.map(|()| Event::Recorded).map_err(Broken::Journal),
+                Effect::Ask { node } => self.ask(&node, confirm).await,
                 Effect::Perform { node, step } => self.interruptible(&mut machine, Some((node, step)), watch).await,
                 Effect::PutBack { node } => Ok(Event::Did(self.put_back(&node).await)),
                 Effect::Watch => self.interruptible(&mut machine, None, watch).await,
@@ -157,33 +143,29 @@ impl<'a> Runner<'a> {
     }
 
     /// Whether to go on with the node. A signal means no.
-    async fn ask(&mut self, node: &str) -> Result<Event, Broken> {
+    async fn ask(&mut self, node: &str, confirm: Confirm) -> Result<Event, Broken> {
         let mut signals = self.signals.clone();
-        let mut loss = self.writer.loss();
         let question = format!("Go on with node {node}?");
-        self.tape.asks(Some(&question));
+        self.run.reporter.recorder.asks(Some(&question));
         let answer = tokio::select! {
-            yes = self.console.ask(&question) => Ok(Event::Answered(yes)),
+            yes = confirm(&question) => Ok(Event::Answered(yes)),
             Ok(_) = signals.wait_for(|heard| *heard > 0) => Ok(Event::Answered(false)),
-            Ok(lost) = loss.wait_for(Option::is_some) => {
-                Err(Broken::JournalWriter(JournalError::Lost(lost.clone().unwrap_or_default())))
-            }
+            text = self.run.writer.lost() => Err(Broken::Journal(JournalError::Lost(text))),
         };
-        self.tape.asks(None);
+        self.run.reporter.recorder.asks(None);
         answer
     }
 
-    /// One step, or the watch, with an ear for signals and for the loss of the lease.
+    /// One step, or the watch, until a second signal comes or the lease is lost.
     async fn interruptible(
         &mut self,
         machine: &mut Machine,
         what: Option<(String, Step)>,
         watch: Duration,
     ) -> Result<Event, Broken> {
-        let console = self.console;
-        let run = self.run.clone();
+        let reporter = self.run.reporter.clone();
         let mut signals = self.signals.clone();
-        let mut loss = self.writer.loss();
+        let lost = self.run.writer.lost();
         let mut heard = *signals.borrow_and_update();
         let work = async {
             match &what {
@@ -191,7 +173,7 @@ impl<'a> Runner<'a> {
                 None => self.watch(watch).await,
             }
         };
-        tokio::pin!(work);
+        tokio::pin!(work, lost);
         let result = loop {
             tokio::select! {
                 biased;
@@ -204,15 +186,9 @@ impl<'a> Runner<'a> {
                     heard = now;
                     let step = what.as_ref().map_or(Step::Health, |(_, step)| *step);
                     let then = if step < Step::Stop { "the node goes back into service" } else { "this node is finished first" };
-                    let text = format!("Asked to stop: {then}. A second Ctrl-C stops at once.");
-                    console.tell(Some(&run), &UpgradeEvent::run(EventKind::Hint, text));
+                    reporter.hint(None, format!("Asked to stop: {then}. A second Ctrl-C stops at once."));
                 }
-                Ok(()) = loss.changed() => {
-                    let text = loss.borrow_and_update().clone();
-                    if let Some(text) = text {
-                        return Err(Broken::JournalWriter(JournalError::Lost(text)));
-                    }
-                }
+                text = &mut lost => return Err(Broken::Journal(JournalError::Lost(text))),
             }
         };
         if heard > 0 {
@@ -223,14 +199,10 @@ impl<'a> Runner<'a> {
 
     async fn perform(&mut self, node: &str, step: Step) -> StepResult {
         let begun = Instant::now();
-        self.tell(UpgradeEvent::node(EventKind::StepStarted { step }, node, step.name()));
-        let avoid = takes_out(step).then(|| node.to_owned());
-        if self.avoided != avoid {
-            self.writer.avoid(avoid.as_deref()).await;
-            self.avoided = avoid;
-        }
-        // A run that goes on here does not know what has happened to the drain since; nor does one that has been at
-        // work on a host for half an hour.
+        self.report(UpgradeEvent::StepStarted { step }, node, step.name());
+        self.run.writer.avoid(takes_out(step).then_some(node)).await;
+        // A run that goes on here does not know what has happened to the drain since; nor does one that has
+        // run commands on a host for half an hour.
         self.touched |= step >= Step::Stop;
         let out = (Step::Stop..=Step::CatchUp).contains(&step);
         let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
@@ -266,7 +238,7 @@ impl<'a> Runner<'a> {
                     let log = self.log(node).await;
                     let _ = self.keep_state(node, "failed", None, &log).await;
                 }
-                self.tell(UpgradeEvent::node(EventKind::StepFailed { step }, node, reason.clone()));
+                self.report(UpgradeEvent::StepFailed { step }, node, reason.clone());
                 self.failed_at = Some(node.to_owned());
                 StepResult::Failed { reason, serving }
             }
@@ -295,7 +267,7 @@ impl<'a> Runner<'a> {
         self.record.push(entry);
         self.record = compact(&self.record);
         let body = json!({ "plan": self.plan, "record": self.record });
-        self.writer.write(&label, &body).await
+        self.run.writer.write(&label, &body).await
     }
 
     pub(super) fn node(&self, name: &str) -> Result<&'a Node, String> {
@@ -335,13 +307,18 @@ impl<'a> Runner<'a> {
         self.hosts.log(node, path.as_deref()).await
     }
 
-    pub(super) fn tell(&self, event: UpgradeEvent) {
-        self.tape.upgrade(&self.run, &event);
-        self.console.tell(Some(&self.run), &event);
+    /// Reports what has happened to a node.
+    pub(super) fn report(&self, event: UpgradeEvent, node: &str, text: impl Into<String>) {
+        self.run.reporter.report(event::Event::Upgrade { event, node: Some(node.to_owned()), text: text.into() });
+    }
+
+    /// Reports what concerns all nodes.
+    pub(super) fn report_all(&self, event: UpgradeEvent, text: String) {
+        self.run.reporter.report(event::Event::Upgrade { event, node: None, text });
     }
 
     pub(super) fn hint(&self, node: &str, text: impl Into<String>) {
-        self.tell(UpgradeEvent::node(EventKind::Hint, node, text));
+        self.run.reporter.hint(Some(node), text);
     }
 
     /// Whether somebody asked to stop.
@@ -349,7 +326,7 @@ impl<'a> Runner<'a> {
         *self.signals.borrow() > 0
     }
 
-    async fn finish(mut self, ending: Ending) -> Result<Report, Failure> {
+    async fn finish(mut self, ending: Ending) -> Result<String, Failure> {
         self.restore_timers().await;
         let (state, failure) = match &ending {
             Ending::Complete => (RunState::Done, None),
@@ -383,7 +360,7 @@ impl<'a> Runner<'a> {
             _ => None,
         };
         let code = failure.as_ref().map_or(ExitCode::Done, |failure| failure.code);
-        let wall = self.begun.elapsed().as_secs_f64();
+        let wall = self.run.reporter.elapsed();
         let summary = json!({
             "outcome": state,
             "exit_code": code.number(),
@@ -395,21 +372,19 @@ impl<'a> Runner<'a> {
             "joins": self.joins,
             "reason": failure.as_ref().map(|failure| failure.message.clone()),
         });
-        if let Some(sampler) = self.sampler.take() {
-            sampler.stop().await;
-        }
-        let closed = self.writer.finish(state, &summary).await;
+        self.run.stop_sampling().await;
+        let closed = self.run.writer.finish(state, &summary).await;
         let text = failure.as_ref().map_or("Every node is upgraded.", |failure| &failure.message);
         let times =
             [("seconds", json!(self.seconds)), ("wall_seconds", json!(wall)), ("parts", self.parts(wall).json())];
         let times = times.map(|(name, value)| (name.to_owned(), value)).into_iter().collect();
-        self.tell(UpgradeEvent::finished(state, code, text, times));
+        self.run.reporter.report(finished(state, code, text, times));
         if let Err(error) = closed {
             tracing::warn!("The end of the run could not be written to the journal: {error}");
         }
         match failure {
             Some(failure) => Err(failure),
-            None => Ok(Report { text: self.report(wall) }),
+            None => Ok(self.summary(wall)),
         }
     }
 
@@ -425,15 +400,15 @@ impl<'a> Runner<'a> {
                 let code = ExitCode::Resumable.number();
                 let summary =
                     json!({ "outcome": "stopped", "exit_code": code, "node": out, "out": out, "reason": reason });
-                let _ = self.writer.finish(RunState::Stopped, &summary).await;
+                let _ = self.run.writer.finish(RunState::Stopped, &summary).await;
                 resumable(reason).hint("A command on a host may still be running.")
             }
-            Broken::JournalWriter(JournalError::Lost(text)) => {
+            Broken::Journal(JournalError::Lost(text)) => {
                 Failure::new(ExitCode::Resumable, format!("{text} {position}")).next("schema upgrade status")
             }
-            Broken::JournalWriter(error) => resumable(format!("{error} {position}")),
+            Broken::Journal(error) => resumable(format!("{error} {position}")),
         };
-        self.tell(UpgradeEvent::finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
+        self.run.reporter.report(finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
         failure
     }
 
@@ -448,7 +423,7 @@ impl<'a> Runner<'a> {
         Parts { wall, servers, settle, drain, site }
     }
 
-    fn report(&self, wall: f64) -> String {
+    fn summary(&self, wall: f64) -> String {
         use std::fmt::Write;
         let mut text = format!("Every node runs {}.\n\n", self.plan.target);
         let width = self.seconds.keys().map(String::len).max().unwrap_or(0).max(4);

@@ -13,7 +13,7 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
-use crate::engine::tape::waits_for;
+use crate::engine::recorder::waits_for;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;

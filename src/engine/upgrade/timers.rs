@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::event::{EventKind, UpgradeEvent};
 use super::runner::Runner;
 use crate::cluster::{ClusterError, quote_text};
+use crate::event::UpgradeEvent;
 use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option};
 
 /// The note that holds a node's own timers.
@@ -47,7 +47,7 @@ impl Runner<'_> {
         }
         if !changed.is_empty() {
             let text = format!("{}: group communication timers are shorter until the run ends.", changed.join(", "));
-            self.tell(UpgradeEvent::run(EventKind::TimersShortened { nodes: changed }, text));
+            self.report_all(UpgradeEvent::TimersShortened { nodes: changed }, text);
         }
         Ok(())
     }
@@ -83,7 +83,7 @@ impl Runner<'_> {
         }
         if !changed.is_empty() {
             let text = format!("{}: group communication timers are as before.", changed.join(", "));
-            self.tell(UpgradeEvent::run(EventKind::TimersRestored { nodes: changed }, text));
+            self.report_all(UpgradeEvent::TimersRestored { nodes: changed }, text);
         }
     }
 

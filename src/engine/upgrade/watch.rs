@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::event::{EventKind, UpgradeEvent};
 use super::runner::Runner;
 use crate::cluster::facts::glance_all;
+use crate::event::UpgradeEvent;
 use crate::plan::check::faults;
 use crate::plan::facts::{NodeObservation, seen_node, seen_nodes};
 use crate::upgrade::{Severity, StepResult, read_log};
@@ -29,7 +29,7 @@ impl Runner<'_> {
         };
         if !time.is_zero() {
             let text = format!("Watching the cluster for {} s.", time.as_secs());
-            self.tell(UpgradeEvent::run(EventKind::WatchStarted, text));
+            self.report_all(UpgradeEvent::WatchStarted, text);
         }
         let mut last = first.clone();
         let mut longest_queue = 0;
@@ -78,8 +78,8 @@ impl Runner<'_> {
         }
         words.append(&mut unread);
         let text = format!("Watched for {:.0} s: {}.", begun.elapsed().as_secs_f64(), words.join(", "));
-        let kind = EventKind::Watched { flow_control_paused: paused, longest_queue };
-        self.tell(UpgradeEvent::run(kind, text.clone()));
+        let kind = UpgradeEvent::Watched { flow_control_paused: paused, longest_queue };
+        self.report_all(kind, text.clone());
         self.watched = Some(text);
         StepResult::Done { note: String::new(), seconds_milli: 0 }
     }

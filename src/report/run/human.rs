@@ -2,28 +2,21 @@
 
 use std::fmt::Write;
 
+use crate::event::{Event, Seconds, Stamped, UpgradeEvent};
 use crate::report::{Style, page};
-use crate::run::{Direction, Ending, Event, Outcome, Seconds, Stamped};
+use crate::run::{Direction, Ending, Outcome};
 
 /// A line for the log, or one that is replaced by the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// Something that happened.
     Log(String),
-    /// Something that goes on. `fraction` is in thousandths, where the server says how far it is.
-    Progress {
-        /// In words.
-        text: String,
-        /// 0 to 1000.
-        fraction: Option<u64>,
-    },
+    /// Something that goes on.
+    Progress(String),
 }
 
-/// A line, or nothing to see.
-pub type Shown = Option<Line>;
-
 /// An event in words, with the time since the run began.
-pub fn show(event: &Stamped, style: Style) -> Shown {
+pub fn show(event: &Stamped, style: Style) -> Option<Line> {
     match words(event, style)? {
         Line::Log(text) => Some(Line::Log(format!("{}  {text}", style.dim(&format!("{:7.2} s", event.at))))),
         progress => Some(progress),
@@ -31,11 +24,13 @@ pub fn show(event: &Stamped, style: Style) -> Shown {
 }
 
 /// An event in words.
-pub fn words(event: &Stamped, style: Style) -> Shown {
+pub fn words(event: &Stamped, style: Style) -> Option<Line> {
     // A line each: what a server or a file says cannot begin one of its own.
     let flat = |text: String| page(&text.replace('\n', " "));
     let log = |text: String| Some(Line::Log(flat(text)));
-    let progress = |text: String, fraction| Some(Line::Progress { text: flat(text), fraction });
+    let progress = |text: String| Some(Line::Progress(flat(text)));
+    let about =
+        |node: &Option<String>, text: &str| node.as_ref().map_or(text.to_owned(), |node| format!("{node}  {text}"));
     match &event.event {
         Event::RunStarted { command, title, nodes, .. } => {
             log(format!("{} {}: {title}; nodes {}", style.bold(command), event.run, nodes.join(", ")))
@@ -54,7 +49,7 @@ pub fn words(event: &Stamped, style: Style) -> Shown {
         Event::DrainStarted { node } => log(format!("{}  out of rotation", style.bold(node))),
         Event::DrainProgress { node, sessions, clients } => {
             let counted = sessions.map_or(String::new(), |count| format!(", {count} by the balancers' count"));
-            progress(format!("{node}  {clients} client connection(s) left{counted}"), None)
+            progress(format!("{node}  {clients} client connection(s) left{counted}"))
         }
         Event::Drained { node, seconds, closed } => {
             let closed = if *closed > 0 { format!(", {closed} closed") } else { String::new() };
@@ -76,7 +71,7 @@ pub fn words(event: &Stamped, style: Style) -> Shown {
             let known = stage[1] > 0;
             let stages =
                 if known { format!(", stage {} of {}, {percent:.0}%", stage[0], stage[1]) } else { String::new() };
-            progress(format!("{node}  {seconds:.0} s: {state}{stages}"), known.then_some((percent * 10.0) as u64))
+            progress(format!("{node}  {seconds:.0} s: {state}{stages}"))
         }
         Event::DdlFinished { node, seconds, error: None, affected_rows, .. } => {
             let rows = if *affected_rows > 0 { format!(", {affected_rows} rows copied") } else { String::new() };
@@ -85,26 +80,30 @@ pub fn words(event: &Stamped, style: Style) -> Shown {
         Event::DdlFinished { error: Some(error), .. } | Event::ToiFinished { error: Some(error), .. } => {
             log(style.bad(error))
         }
-        Event::CatchUpProgress { node, queue } => progress(format!("{node}  {queue} write sets to apply"), None),
+        Event::CatchUpProgress { node, queue } => progress(format!("{node}  {queue} write sets to apply")),
         Event::CaughtUp { node, seconds, queue } => {
             log(format!("{node}  caught up in {seconds:.2} s ({queue} write sets had waited), Synced"))
         }
         Event::Admitted { node, .. } => log(format!("{node}  {}", style.good("back in rotation"))),
-        Event::Settling { node, seconds } => progress(format!("{node}  settling for {seconds:.0} s"), None),
+        Event::Settling { node, seconds } => progress(format!("{node}  settling for {seconds:.0} s")),
         Event::ToiSent { node, statement, sql } => {
             log(format!("all   statement {statement}, sent to {node}: {}", one_line(sql)))
         }
-        Event::ToiProgress { node, state, queue, .. } => {
-            progress(format!("{node}  {state}, {queue} write sets wait"), None)
-        }
+        Event::ToiProgress { node, state, queue, .. } => progress(format!("{node}  {state}, {queue} write sets wait")),
         Event::ToiFinished { seconds, .. } => log(format!("all   answered in {seconds:.3} s")),
         Event::RowsStarted { node, statement, sql } => log(format!("{node}  statement {statement}: {}", one_line(sql))),
-        Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s"), None),
+        Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s")),
         Event::RowsFinished { rows, seconds, .. } => log(format!("{rows} rows changed in {seconds:.2} s")),
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
         Event::Waiting { text } => log(style.warn(&format!("Waiting. {text}"))),
-        Event::Hint { text } => log(text.clone()),
-        Event::RunFinished { .. } => None,
+        // The end has a page of its own, and the plan has shown the checks.
+        Event::RunFinished { .. }
+        | Event::Upgrade {
+            event: UpgradeEvent::StepStarted { .. } | UpgradeEvent::Check { .. } | UpgradeEvent::RunFinished { .. },
+            ..
+        } => None,
+        Event::Upgrade { event: UpgradeEvent::JoinProgress { .. }, node, text } => progress(about(node, text)),
+        Event::Hint { node, text } | Event::Upgrade { node, text, .. } => log(about(node, text)),
     }
 }
 
@@ -130,6 +129,14 @@ pub(crate) fn matters(event: &Event) -> bool {
             | Event::Retry { .. }
             | Event::Waiting { .. }
             | Event::Hint { .. }
+            | Event::Upgrade {
+                event: UpgradeEvent::Joined { .. }
+                    | UpgradeEvent::PutBack
+                    | UpgradeEvent::BadLine { .. }
+                    | UpgradeEvent::StepFailed { .. }
+                    | UpgradeEvent::Watched { .. },
+                ..
+            }
     )
 }
 

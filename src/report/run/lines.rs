@@ -1,33 +1,74 @@
 //! One event a line.
 
-use crate::run::Stamped;
+use serde_json::Value;
 
-/// The event as one line of JSON, with the newline.
+use super::{Line, words};
+use crate::event::{Event, Stamped};
+use crate::report::Style;
+
+/// The event as one line of JSON, with the newline. Each has a `text` for people.
 pub fn ndjson(event: &Stamped) -> String {
-    let mut line = serde_json::to_string(event).unwrap_or_else(|error| {
-        serde_json::json!({ "v": event.v, "kind": "hint", "text": error.to_string() }).to_string()
-    });
-    line.push('\n');
-    crate::report::json(&line).into_owned()
+    let mut line = serde_json::to_value(event).unwrap_or_default();
+    if line.get("text").is_none()
+        && let Some(Line::Log(text) | Line::Progress(text)) = words(event, Style::plain(u16::MAX))
+    {
+        line["text"] = text.into();
+    }
+    // Readers of an upgrade know a run without an id by this.
+    if event.run.is_empty() && matches!(event.event, Event::Upgrade { .. }) {
+        line["run"] = Value::Null;
+    }
+    crate::report::json(&format!("{line}\n")).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Map, json};
+
     use super::*;
-    use crate::run::{EVENT_VERSION, Event};
+    use crate::event::UpgradeEvent;
+    use crate::plan::check::Verdict;
+    use crate::run::RunState;
+    use crate::upgrade::Step;
+
+    fn line(run: &str, event: Event) -> String {
+        ndjson(&Stamped { v: 1, ts: "T".into(), run: run.into(), at: 0.5, event })
+    }
+
+    fn of_upgrade(event: UpgradeEvent, node: Option<&str>) -> Event {
+        Event::Upgrade { event, node: node.map(Into::into), text: "Why.".into() }
+    }
 
     #[test]
     fn kind_and_stamp_stand_on_one_level() {
-        let event = Stamped {
-            v: EVENT_VERSION,
-            ts: "2026-11-21T01:02:03.004Z".into(),
-            run: "r".into(),
-            at: 0.5,
-            event: Event::DrainStarted { node: "n1".into() },
-        };
-        assert_eq!(
-            ndjson(&event),
-            "{\"v\":1,\"ts\":\"2026-11-21T01:02:03.004Z\",\"run\":\"r\",\"at\":0.5,\"kind\":\"drain_started\",\"node\":\"n1\"}\n"
-        );
+        let joined = UpgradeEvent::Joined { transfer: "full", seconds: 1.5, write_sets: None };
+        let times = Map::from_iter([("wall_seconds".to_owned(), json!(2.0))]);
+        for (event, expected) in [
+            (Event::DrainStarted { node: "n1".into() }, r#""drain_started","node":"n1","text":"n1  out of rotation""#),
+            (Event::Hint { node: None, text: "Why.".into() }, r#""hint","text":"Why.""#),
+            (
+                of_upgrade(joined, Some("n1")),
+                r#""joined","transfer":"full","seconds":1.5,"write_sets":null,"node":"n1","text":"Why.""#,
+            ),
+            (
+                of_upgrade(UpgradeEvent::StepStarted { step: Step::ReadLog }, Some("n1")),
+                r#""step_started","step":"read_log","node":"n1","text":"Why.""#,
+            ),
+            (
+                of_upgrade(UpgradeEvent::Check { code: "backup".into(), finding: Verdict::Warned }, None),
+                r#""check","code":"backup","finding":"warning","text":"Why.""#,
+            ),
+            (
+                of_upgrade(UpgradeEvent::RunFinished { outcome: RunState::Stopped, exit_code: 6, times }, None),
+                r#""run_finished","outcome":"stopped","exit_code":6,"wall_seconds":2.0,"text":"Why.""#,
+            ),
+        ] {
+            assert_eq!(line("r", event), format!(r#"{{"v":1,"ts":"T","run":"r","at":0.5,"kind":{expected}}}"#) + "\n");
+        }
+    }
+
+    #[test]
+    fn an_upgrade_that_has_not_begun_has_no_run() {
+        assert!(line("", of_upgrade(UpgradeEvent::Healthy, None)).contains(r#""run":null"#));
     }
 }

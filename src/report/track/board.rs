@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::legs::{Leg, expected, left};
 use super::meter::Pulse;
-use super::{Note, Stage, Tone};
-use crate::run::{Event, Stamped};
+use super::{Note, Stage, Tone, waits_in};
+use crate::event::{Event, Stamped, UpgradeEvent};
 
 /// How many seconds of the pulse are kept.
 const PULSE: usize = 90;
@@ -217,7 +217,7 @@ impl Board {
         }
     }
 
-    /// What a run of schema changes reports.
+    /// Takes in what a run reports.
     pub fn event(&mut self, event: &Stamped, at: f64) {
         self.heard = at;
         match &event.event {
@@ -305,6 +305,23 @@ impl Board {
             Event::RunFinished { outcome, exit_code, text, .. } => {
                 self.finish(outcome.word(), *exit_code, text);
             }
+            Event::Upgrade { event, node, text } => {
+                let node = node.as_deref().unwrap_or("the cluster");
+                match event {
+                    UpgradeEvent::StepStarted { step } => self.doing = waits_in(*step, node),
+                    UpgradeEvent::JoinProgress { percent, .. } => {
+                        self.say(node, text.clone(), percent.map(|percent| percent / 100.0));
+                    }
+                    UpgradeEvent::WatchStarted => {
+                        self.doing = "watching the whole cluster".to_owned();
+                        self.leg_begins(at);
+                    }
+                    UpgradeEvent::RunFinished { outcome, exit_code, .. } => {
+                        self.finish(&outcome.to_string(), *exit_code, text);
+                    }
+                    _ => {}
+                }
+            }
             _ => {}
         }
     }
@@ -329,7 +346,7 @@ impl Board {
     }
 
     /// The next part that concerns all nodes begins.
-    pub(crate) fn leg_begins(&mut self, at: f64) {
+    fn leg_begins(&mut self, at: f64) {
         if let Some(leg) = self.legs.iter_mut().find(|leg| leg.ended.is_none() && leg.node.is_none()) {
             leg.began.get_or_insert(at);
         }
@@ -399,7 +416,17 @@ mod tests {
             board.clone()
         };
         let node = || "n1".to_owned();
-        tell(0.0, Event::RunStarted { command: "apply", title: "t".into(), statements: 1, passes: 1, nodes: vec![] });
+        tell(
+            0.0,
+            Event::RunStarted {
+                command: "apply",
+                title: "t".into(),
+                statements: 1,
+                passes: 1,
+                nodes: vec![],
+                target: None,
+            },
+        );
         assert_eq!(tell(1.0, Event::DrainStarted { node: node() }).nodes[0].stage, Stage::Draining);
         let sql = String::new();
         tell(

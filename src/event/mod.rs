@@ -1,9 +1,14 @@
-//! What a run reports while it goes on. `report` renders these; `apply --format ndjson` prints them one a line.
+//! What a schema change, an upgrade or a balancer check reports while it goes on. `report` renders these events, and
+//! `--format ndjson` prints them one a line.
+
+mod upgrade;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{Direction, Outcome};
+pub use upgrade::UpgradeEvent;
+
+use crate::run::{Direction, Outcome};
 
 /// The version of the events' form.
 pub(crate) const EVENT_VERSION: u32 = 1;
@@ -14,7 +19,7 @@ pub(crate) const EVENT_VERSION: u32 = 1;
 pub enum Event {
     /// The run holds the lease and begins, or goes on.
     RunStarted {
-        /// `apply`, `resume` or `abort`.
+        /// `apply`, `resume`, `abort`, `upgrade` or `balancer check`.
         command: &'static str,
         /// One line for people.
         title: String,
@@ -24,6 +29,9 @@ pub enum Event {
         passes: usize,
         /// The nodes, in the order of a roll.
         nodes: Vec<String>,
+        /// The version that an upgrade goes to.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        target: Option<String>,
     },
     /// Something was checked.
     Check {
@@ -249,6 +257,9 @@ pub enum Event {
     },
     /// Something that a person should know.
     Hint {
+        /// The node, where it is about one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
         /// In words.
         text: String,
     },
@@ -264,6 +275,18 @@ pub enum Event {
         left: Vec<String>,
         /// Seconds for each part.
         seconds: Seconds,
+    },
+    /// Something that happens only in an upgrade.
+    #[serde(untagged)]
+    Upgrade {
+        /// What happened.
+        #[serde(flatten)]
+        event: UpgradeEvent,
+        /// The node, where it is about one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
+        /// In words.
+        text: String,
     },
 }
 

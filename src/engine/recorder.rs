@@ -1,4 +1,4 @@
-//! What a run reports while it goes on: to a view in this process, and through the journal to everybody else.
+//! Records how a run stands and what it has reported: for a view in this process, and in the journal for everybody else.
 //!
 //! Nothing here can hold a run up or end it. What cannot be seen or written down is missing from the record.
 
@@ -6,13 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::notify::{News, message, send};
-use super::upgrade::event::{EventKind, UpgradeEvent};
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::Holder;
+use crate::event::{Event, Stamped, UpgradeEvent};
 use crate::plan::check::Finding;
-use crate::report::track::{Board, Chunk, Leg, Meter, Note, Reading, Stage, Tone, note, stage_of, waits_in};
-use crate::run::{Event, EventSink, Stamped};
-use crate::upgrade::Step;
+use crate::report::track::{Board, Chunk, Leg, Meter, Note, Reading, note};
 
 /// How often a run says how it stands, at first; one that takes hours does so less often.
 const SAY: Duration = Duration::from_secs(2);
@@ -24,12 +22,12 @@ const POINTS: usize = 10;
 /// How long points wait for others at most.
 const KEEP: Duration = Duration::from_secs(60);
 
-/// The tape of this process, where a view wants one.
-static SHARED: OnceLock<Tape> = OnceLock::new();
+/// The recorder of this process, where a view wants one.
+static SHARED: OnceLock<Recorder> = OnceLock::new();
 
-/// What a run has reported so far. A clone is the same tape.
+/// Holds what a run has reported so far. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Tape(Arc<Mutex<Inner>>);
+pub struct Recorder(Arc<Mutex<Inner>>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -41,7 +39,7 @@ struct Inner {
     checks: Vec<Finding>,
     /// Since when the run's own small transaction has been at its commit.
     committing: Option<Instant>,
-    said: Option<Instant>,
+    written: Option<Instant>,
     kept: Option<Instant>,
     /// The site's command; empty where there is none.
     notify: String,
@@ -63,13 +61,13 @@ fn stamp() -> f64 {
 
 /// Says what this process waits for, where somebody watches.
 pub(crate) fn waits_for(text: impl Into<String>) {
-    if let Some(tape) = SHARED.get() {
-        tape.inner().board.doing = text.into();
+    if let Some(recorder) = SHARED.get() {
+        recorder.inner().board.doing = text.into();
     }
 }
 
 impl Inner {
-    fn tell(&self, news: News, text: &str) {
+    fn notify(&self, news: News, text: &str) {
         if !self.part || news == News::Waiting {
             send(&self.notify, &message(news, &self.board, text));
         }
@@ -81,25 +79,19 @@ impl Inner {
         self.waits = Some((text, since));
     }
 
-    /// A node's clients are to leave.
-    fn drains(&mut self) {
-        self.goes_on();
-        self.waits(self.board.doing.clone());
-    }
-
     fn goes_on(&mut self) {
         self.waits = None;
         self.board.needs_person = false;
     }
 }
 
-impl Tape {
-    /// The tape of this process, for a view. The next run writes on it.
+impl Recorder {
+    /// The recorder of this process, for a view. The next run uses it.
     pub fn shared() -> Self {
         SHARED.get_or_init(Self::default).clone()
     }
 
-    /// The tape for a run that begins: the one that a view watches, or one of its own.
+    /// The recorder for a run that begins: the one that a view watches, or one of its own.
     pub(super) fn for_run() -> Self {
         SHARED.get().cloned().unwrap_or_default()
     }
@@ -136,7 +128,8 @@ impl Tape {
         self.inner().board.took = took;
     }
 
-    fn event(&self, event: &Stamped) {
+    /// Takes in an event.
+    pub(super) fn event(&self, event: &Stamped) {
         let at = stamp();
         let mut inner = self.inner();
         if let Some(note) = note(event, at) {
@@ -149,13 +142,17 @@ impl Tape {
         }
         inner.board.event(event, at);
         match &event.event {
-            Event::RunStarted { title, .. } => inner.tell(News::Started, title),
-            Event::RunFinished { text, .. } => {
+            Event::RunStarted { title, .. } => inner.notify(News::Started, title),
+            Event::RunFinished { text, .. } | Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, text, .. } => {
                 inner.goes_on();
-                inner.tell(News::Finished, text);
+                inner.notify(News::Finished, text);
             }
             Event::Waiting { text } => inner.waits(text.clone()),
-            Event::DrainStarted { .. } => inner.drains(),
+            Event::DrainStarted { .. } => {
+                let text = inner.board.doing.clone();
+                inner.goes_on();
+                inner.waits(text);
+            }
             Event::DrainProgress { .. } | Event::Check { .. } | Event::Hint { .. } => {}
             _ => inner.goes_on(),
         }
@@ -169,70 +166,6 @@ impl Tape {
             question.clone_into(&mut inner.board.doing);
             inner.waits(question.to_owned());
         }
-    }
-
-    /// What an upgrade reports.
-    pub(super) fn upgrade(&self, run: &str, event: &UpgradeEvent) {
-        let at = stamp();
-        let mut inner = self.inner();
-        let board = &mut inner.board;
-        let node = event.node.clone();
-        let (mut stage, mut tone, mut silent) = (None, Tone::Plain, false);
-        match &event.kind {
-            EventKind::RunStarted { target, .. } => {
-                run.clone_into(&mut board.run);
-                "upgrade".clone_into(&mut board.command);
-                board.title = format!("{} nodes to {target}", board.nodes.len());
-                board.began = at;
-                inner.tell(News::Started, &event.text);
-            }
-            EventKind::StepStarted { step } => {
-                silent = true;
-                stage = stage_of(*step);
-                board.doing = waits_in(*step, node.as_deref().unwrap_or("the cluster"));
-                if *step == Step::Drain { inner.drains() } else { inner.goes_on() }
-            }
-            EventKind::WatchStarted => {
-                board.doing = "watching the whole cluster".to_owned();
-                board.leg_begins(at);
-            }
-            EventKind::Admitted | EventKind::PutBack | EventKind::Settled => stage = Some(Stage::Serving),
-            EventKind::StepFailed { .. } => (stage, tone) = (Some(Stage::Failed), Tone::Bad),
-            EventKind::Hint | EventKind::BadLine { .. } => tone = Tone::Warn,
-            EventKind::JoinProgress { percent, .. } => {
-                silent = true;
-                let part = percent.map(|percent| percent / 100.0);
-                board.say(node.as_deref().unwrap_or_default(), event.text.clone(), part);
-            }
-            EventKind::CatchUpProgress { .. } => {
-                silent = true;
-                board.say(node.as_deref().unwrap_or_default(), event.text.clone(), None);
-            }
-            EventKind::RunFinished { outcome, exit_code, .. } => {
-                silent = true;
-                board.finish(&outcome.to_string(), *exit_code, &event.text);
-                inner.goes_on();
-                inner.tell(News::Finished, &event.text);
-            }
-            EventKind::Check { .. } | EventKind::Output { .. } => silent = true,
-            _ => {}
-        }
-        let text = match (&node, silent) {
-            (_, true) => String::new(),
-            (Some(node), false) => format!("{node}  {}", event.text),
-            (None, false) => event.text.clone(),
-        };
-        let is_new = stage.is_some_and(|stage| {
-            let row = inner.board.nodes.iter().find(|row| Some(&row.node) == node.as_ref());
-            row.is_some_and(|row| row.stage != stage)
-        });
-        let stage = stage.filter(|_| is_new);
-        if stage.is_some() || !text.is_empty() {
-            let note = Note { at, node, stage, tone, text };
-            inner.board.note(&note);
-            inner.notes.push(note);
-        }
-        inner.board.heard = at;
     }
 
     /// What a node said when it was last asked.
@@ -253,7 +186,7 @@ impl Tape {
             && let Some((text, _)) = inner.waits.clone().filter(|(_, since)| since.elapsed() > PATIENCE)
         {
             inner.board.needs_person = true;
-            inner.tell(News::Waiting, &text);
+            inner.notify(News::Waiting, &text);
         }
     }
 
@@ -277,10 +210,10 @@ impl Tape {
         let news = !inner.notes.is_empty() || !inner.checks.is_empty();
         let points = inner.meter.waiting();
         let full = points >= POINTS || (points > 0 && since(inner.kept) > KEEP);
-        if !(last || news || full || since(inner.said) > pause) {
+        if !(last || news || full || since(inner.written) > pause) {
             return None;
         }
-        inner.said = Some(Instant::now());
+        inner.written = Some(Instant::now());
         inner.board.heard = stamp();
         let chunk = (last || news || full).then(|| {
             inner.kept = Some(Instant::now());
@@ -308,49 +241,36 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Hands a run's events on, and keeps them.
-pub(super) struct Recorded<'a> {
-    pub(super) tape: Tape,
-    pub(super) sink: &'a mut dyn EventSink,
-}
-
-impl EventSink for Recorded<'_> {
-    fn event(&mut self, event: &Stamped) {
-        self.tape.event(event);
-        self.sink.event(event);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn clients_that_do_not_leave_need_a_person() {
-        let tape = Tape::default();
-        tape.begin(vec!["n1".to_owned()], Vec::new(), "");
-        let tell = |event| tape.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
+        let recorder = Recorder::default();
+        recorder.begin(vec!["n1".to_owned()], Vec::new(), "");
+        let report = |event| recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         let needed = || {
-            tape.second();
-            tape.board().needs_person
+            recorder.second();
+            recorder.board().needs_person
         };
-        tell(Event::DrainStarted { node: "n1".into() });
+        report(Event::DrainStarted { node: "n1".into() });
         assert!(!needed());
         let long_ago = Instant::now().checked_sub(PATIENCE * 2).unwrap();
-        tape.inner().waits.as_mut().unwrap().1 = long_ago;
-        tell(Event::DrainProgress { node: "n1".into(), sessions: None, clients: 3 });
+        recorder.inner().waits.as_mut().unwrap().1 = long_ago;
+        report(Event::DrainProgress { node: "n1".into(), sessions: None, clients: 3 });
         assert!(needed());
-        tell(Event::Drained { node: "n1".into(), seconds: 60.0, closed: 0 });
+        report(Event::Drained { node: "n1".into(), seconds: 60.0, closed: 0 });
         assert!(!needed());
     }
 
     #[test]
     fn what_is_waited_for_is_kept_once() {
-        let tape = Tape::default();
+        let recorder = Recorder::default();
         let event = || Event::Waiting { text: "The copy pauses.".into() };
         for event in [event(), event()] {
-            tape.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
+            recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         }
-        assert_eq!(tape.board().notes.len(), 1);
+        assert_eq!(recorder.board().notes.len(), 1);
     }
 }

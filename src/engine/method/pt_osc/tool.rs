@@ -40,7 +40,7 @@ pub(in crate::engine) async fn tool_version() -> Seen<String> {
 }
 
 /// What the tool says while it works.
-pub(super) enum Said {
+pub(super) enum Output {
     /// So much is copied, in percent.
     Copied(f64),
     /// It waits, and why: the same words for as long as it is the same reason.
@@ -49,7 +49,7 @@ pub(super) enum Said {
     Line(String),
 }
 
-/// The tool at work. It ends when this is dropped, and by itself soon after this process has died: every second it
+/// The running tool. It ends when this is dropped, and by itself soon after this process has died: every second it
 /// writes a line, and dies of a pipe that nobody reads.
 pub(super) struct Tool {
     child: Child,
@@ -94,12 +94,12 @@ impl Tool {
     }
 
     /// The next thing that it says; `None` when it says nothing more.
-    pub(super) async fn next(&mut self) -> Option<Said> {
+    pub(super) async fn next(&mut self) -> Option<Output> {
         let line = self.lines.recv().await?;
         tracing::debug!("{COPY_TOOL}: {line}");
         let said = said(&line);
-        if let Said::Line(line) = &said
-            && is_telling(line)
+        if let Output::Line(line) = &said
+            && is_unusual(line)
         {
             if self.last.len() == KEPT {
                 self.last.pop_front();
@@ -121,7 +121,7 @@ impl Tool {
     }
 }
 
-fn said(line: &str) -> Said {
+fn said(line: &str) -> Output {
     // Copying `app`.`t`:  60% 00:07 remain
     let percent = line
         .strip_prefix("Copying ")
@@ -129,20 +129,20 @@ fn said(line: &str) -> Said {
         .filter(|(_, rest)| rest.ends_with("remain"))
         .and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok());
     match percent {
-        Some(percent) => Said::Copied(percent),
+        Some(percent) => Output::Copied(percent),
         // Pausing because Threads_running=27.
         None => match line.strip_prefix("Pausing because ") {
             Some(why) => {
                 let why = why.split_once('=').map_or(why.to_owned(), |(what, _)| format!("{what} is too high"));
-                Said::Pauses(sentence(format!("The copy pauses because {why}")))
+                Output::Pauses(sentence(format!("The copy pauses because {why}")))
             }
-            None => Said::Line(line.to_owned()),
+            None => Output::Line(line.to_owned()),
         },
     }
 }
 
 /// Whether a line says why it ended, and not what it always says about what it leaves.
-fn is_telling(line: &str) -> bool {
+fn is_unusual(line: &str) -> bool {
     const USUAL: &[&str] = &["Not dropping", "DROP ", "Operation, tries", "  ", "No slaves", "Not checking"];
     !line.trim().is_empty() && !USUAL.iter().any(|usual| line.starts_with(usual))
 }
@@ -160,7 +160,7 @@ mod tests {
             ("Copied rows OK.", None),
         ] {
             let percent = match said(line) {
-                Said::Copied(percent) => Some(percent),
+                Output::Copied(percent) => Some(percent),
                 _ => None,
             };
             assert_eq!(percent, expected, "{line}");
@@ -169,7 +169,7 @@ mod tests {
             ("Pausing because Threads_running=27.", "The copy pauses because Threads_running is too high."),
             ("Pausing because PXC Flow Control is active", "The copy pauses because PXC Flow Control is active."),
         ] {
-            assert!(matches!(said(line), Said::Pauses(text) if text == why), "{line}");
+            assert!(matches!(said(line), Output::Pauses(text) if text == why), "{line}");
         }
     }
 }

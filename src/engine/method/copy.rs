@@ -1,0 +1,62 @@
+//! The methods that fill a copy while clients work, and swap it in. `run/method/copy.rs` decides on the order for all of them.
+
+use super::new_column::NewColumn;
+use super::pt_osc::PtOsc;
+use crate::cluster::ClusterError;
+use crate::engine::context::{Context, NOT_KEPT, failed};
+use crate::run::Answer;
+
+/// The driver that the pass needs. There is none where the journal does not hold the statement.
+enum Driver<'a> {
+    Column(NewColumn<'a>),
+    Table(PtOsc<'a>),
+}
+
+fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
+    NewColumn::of(cx).map(Driver::Column).or_else(|| PtOsc::of(cx).map(Driver::Table))
+}
+
+/// Fills the copy, and sees that it is whole.
+pub(in crate::engine) async fn fill(cx: &mut Context<'_>) -> Answer {
+    match driver(cx) {
+        Some(Driver::Column(column)) => column.fill(cx).await,
+        Some(Driver::Table(table)) => table.fill(cx).await,
+        None => Answer::Failed(failed(NOT_KEPT)),
+    }
+}
+
+/// Swaps the copy in on all nodes at once. A swap that has happened already is done.
+pub(in crate::engine) async fn swap(cx: &mut Context<'_>) -> Answer {
+    match driver(cx) {
+        Some(Driver::Column(column)) => column.swap(cx).await,
+        Some(Driver::Table(table)) => table.swap(cx).await,
+        None => Answer::Failed(failed(NOT_KEPT)),
+    }
+}
+
+/// Removes what the copy has left.
+pub(in crate::engine) async fn tidy(cx: &mut Context<'_>) -> Answer {
+    match driver(cx) {
+        Some(Driver::Column(column)) => column.tidy(cx).await,
+        Some(Driver::Table(table)) => table.tidy(cx).await,
+        None => Answer::Failed(failed(NOT_KEPT)),
+    }
+}
+
+/// Whether the copy was swapped in on a node, and the old one is still there.
+pub(in crate::engine) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+    match driver(cx) {
+        Some(Driver::Column(column)) => column.is_swapped(cx, node).await,
+        Some(Driver::Table(table)) => table.is_swapped(cx, node).await,
+        None => Ok(false),
+    }
+}
+
+/// What is left of the copy, in words; `None` when nothing is.
+pub(in crate::engine) async fn left(cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+    match driver(cx) {
+        Some(Driver::Column(column)) => column.left(cx).await,
+        Some(Driver::Table(table)) => table.left(cx).await,
+        None => Ok(None),
+    }
+}

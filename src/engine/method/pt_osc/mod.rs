@@ -1,0 +1,348 @@
+//! PT-OSC: Percona Toolkit's tool fills a second table, this program looks whether it is whole,
+//! swaps the two in one TOI statement, and clears away.
+//!
+//! The tool is never let near the table's own name, so a tool that lost its master can do no harm: all that it leaves
+//! is a second table and triggers, and `tidy` removes those. When it is interrupted it leaves them by itself as well
+//! (its source: "Not dropping triggers because the tool was interrupted").
+
+mod tool;
+mod traces;
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until};
+
+pub(in crate::engine) use tool::tool_version;
+pub(in crate::engine) use traces::leftovers;
+
+use super::toi;
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::ddl::model::Settings;
+use crate::engine::clients::DENIED;
+use crate::engine::context::{Context, NOT_KEPT, failed, failed_by};
+use crate::engine::nodes::Nodes;
+use crate::engine::triggers::{self, Log};
+use crate::event::Event;
+use crate::plan::{COPY_TOOL, TableCopy, shell_word};
+use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::sql::without_secrets;
+use tool::{Output, Tool};
+use traces::{Names, Traces, traces};
+
+/// How often it is looked whether the tool has logged in.
+const LOOK: Duration = Duration::from_millis(100);
+/// The tool waits for a quieter moment when more threads run than this, or twice as many as at its start.
+const BUSY_THREADS: u64 = 25;
+/// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
+const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
+/// How long one question to all rows may take before a swap. As long as it takes, in effect: hours of copying hang on it.
+const COUNT_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// The driver of PT-OSC, for one statement.
+pub(in crate::engine) struct PtOsc<'a> {
+    /// The statement's index in the plan.
+    statement: usize,
+    copy: &'a TableCopy,
+    names: Names,
+}
+
+impl<'a> PtOsc<'a> {
+    /// `None` where the pass has another method.
+    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
+        let statement = cx.statement(0)?;
+        let copy = statement.copy.as_ref()?;
+        Some(Self { statement: statement.index, copy, names: Names::of(cx.run.id(), copy) })
+    }
+
+    /// Has the tool fill the second table, and looks whether it is whole.
+    pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
+        let &Self { statement, copy, ref names } = self;
+        if copy.alter.is_empty() {
+            return Answer::Failed(failed(NOT_KEPT));
+        }
+        if let Err(why) = tool_version().await {
+            return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
+        }
+        // The node that is written most: there a row that both the tool and the application want is waited for. On any
+        // other node the later one of the two would fail at certification.
+        let node = cx.nodes.len() - 1;
+        let started = Instant::now();
+        let copied = run_tool(cx, node, statement, copy, names).await;
+        let seconds = started.elapsed().as_secs_f64();
+        cx.seconds.ddl += seconds;
+        let error = copied.as_ref().err().map(|fault| fault.text.clone());
+        let name = cx.name(node);
+        cx.report(Event::DdlFinished { node: name, statement, seconds, error, affected_rows: 0, copy: true });
+        if let Err(fault) = copied {
+            return Answer::Failed(fault);
+        }
+        whole(cx, node, copy, names).await.map_or_else(Answer::Failed, |()| Answer::Done)
+    }
+
+    /// Swaps the table and its copy everywhere. A swap that has happened already is done.
+    pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
+        let &Self { statement, ref names, .. } = self;
+        let there = async {
+            let observer = cx.observer(0).await?;
+            // The copy was made through another node, and may still be on its way.
+            observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+            traces(observer, names).await
+        };
+        match there.await {
+            Err(error) => return Answer::Failed(error.into()),
+            Ok(there) if there.swapped() => return Answer::Done,
+            Ok(there) if !there.new || there.old || there.triggers.len() != 3 => {
+                return Answer::Failed(failed(format!("{} has changed since it was checked.", names.new)));
+            }
+            Ok(_) => {}
+        }
+        // A table without statistics is read by the wrong key until the server has counted.
+        toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
+    }
+
+    /// Whether the table was swapped on a node, for a survey.
+    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+        let names = &self.names;
+        Ok(traces(cx.observer(node).await?, names).await?.swapped())
+    }
+
+    /// What of a copy is still there, in words; `None` when nothing is.
+    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        let names = &self.names;
+        let left = all_traces(&mut cx.nodes, names).await?;
+        let node = left.iter().position(|it| !it.none());
+        Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", cx.name(node))))
+    }
+
+    /// Removes what a copy has left, and sees that nothing is.
+    pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
+        let names = &self.names;
+        match try_tidy(cx, names).await {
+            Ok(Ok(())) => Answer::Done,
+            Ok(Err(fault)) => Answer::Failed(fault),
+            Err(error) => Answer::Failed(failed_by(
+                &error,
+                format!(
+                    "The triggers and tables of the copy could not be removed: {error} By hand, once no session of \
+                     {COPY_TOOL} is there: drop the triggers on {} that write to {new}, then DROP TABLE IF EXISTS \
+                     {new}, {old}.",
+                    names.full(&names.table),
+                    new = names.full(&names.new),
+                    old = names.full(&names.old)
+                ),
+            )),
+        }
+    }
+}
+
+async fn run_tool(
+    cx: &mut Context<'_>,
+    node: usize,
+    statement: usize,
+    copy: &TableCopy,
+    names: &Names,
+) -> Result<(), Fault> {
+    let (load, encrypted) = surroundings(cx, node).await?;
+    let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
+    let arguments = copy.arguments(&names.new, load);
+    let dsn = format!("D={},t={}", copy.database, copy.table);
+    let mut tool =
+        Tool::start(&arguments, &dsn, &login).map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
+    drop(login);
+    let name = cx.name(node);
+    let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
+    let sql = without_secrets(&format!("{COPY_TOOL} {} {dsn}", words.join(" "))).into_owned();
+    cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
+    let started = Instant::now();
+    let mut registered = false;
+    let mut look = Instant::now() + LOOK;
+    loop {
+        tokio::select! {
+            biased;
+            said = tool.next() => match said {
+                None => break,
+                Some(Output::Copied(percent)) => {
+                    let (state, seconds) = ("copying rows".to_owned(), started.elapsed().as_secs_f64());
+                    cx.report(Event::DdlProgress { node: name.clone(), statement, state, stage: [1, 1], percent, seconds });
+                }
+                Some(Output::Pauses(text)) => cx.run.reporter.waiting(&text),
+                Some(Output::Line(_)) => {}
+            },
+            () = sleep_until(look), if !registered => {
+                look = Instant::now() + LOOK;
+                let observer = cx.observer(node).await?;
+                // Both sessions are there: it needs to log in no more.
+                if traces(observer, names).await?.sessions.len() >= 2 {
+                    registered = true;
+                    tool.forget_login().map_err(|error| failed(error.to_string()))?;
+                }
+            }
+        }
+    }
+    tool.end().await.map_err(|error| failed(error.to_string()))
+}
+
+/// How many threads may run on the node before the tool waits, and whether our session with it is encrypted.
+async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), ClusterError> {
+    let observer = cx.observer(node).await?;
+    let sets = observer
+        .query_all(
+            "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'THREADS_RUNNING'; \
+             SELECT VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'SSL_CIPHER'",
+        )
+        .await?;
+    let running = sets.first().map(|rows| rows.scalar::<u64>()).transpose()?.flatten().unwrap_or(0);
+    let cipher = sets.get(1).map(|rows| rows.scalar::<String>()).transpose()?.flatten().unwrap_or_default();
+    Ok((BUSY_THREADS.max(running * 2), !cipher.is_empty()))
+}
+
+/// Looks whether the copy is whole: its triggers are there, its definition is the planned one, no row of the table is
+/// one that the copy would have left out or cut, and it holds as many rows, all in one snapshot.
+async fn whole(cx: &mut Context<'_>, node: usize, copy: &TableCopy, names: &Names) -> Result<(), Fault> {
+    let observer = cx.observer(node).await?;
+    let there = traces(observer, names).await?;
+    if !there.new || there.triggers.len() != 3 {
+        return Err(failed(format!(
+            "{COPY_TOOL} reported success, but {} or one of its three triggers is missing.",
+            names.new
+        )));
+    }
+    let mut session = cx.nodes.session(node).await?;
+    // As the plan read and asked: definitions and questions depend on it.
+    session.query_all("SET SESSION sql_mode = ''").await?;
+    let settings = Settings::of(session.version()?);
+    let table = definition(&mut session, &names.full(&names.table)).await?;
+    let made = definition(&mut session, &names.full(&names.new)).await?;
+    if let Some(why) = copy.misfit(&table, &made, &settings) {
+        return Err(failed(format!("The copy differs from the plan: {why}.")));
+    }
+    for guard in &copy.guards {
+        let rows = session.query_all_within(guard, COUNT_WITHIN).await?;
+        if rows.first().is_some_and(|rows| !rows.is_empty()) {
+            return Err(failed(format!(
+                "A row was written that does not fit the copy. The query that found it: {guard}"
+            )));
+        }
+    }
+    let counts = session
+        .query_all_within(
+            &format!(
+                "START TRANSACTION WITH CONSISTENT SNAPSHOT; SELECT COUNT(*) FROM {}; SELECT COUNT(*) FROM {}; ROLLBACK",
+                names.full(&names.table),
+                names.full(&names.new)
+            ),
+            COUNT_WITHIN,
+        )
+        .await
+        ?;
+    session.close().await;
+    let count = |set: usize| counts.get(set).and_then(|rows| rows.scalar::<u64>().ok().flatten());
+    match (count(0), count(1)) {
+        (Some(table), Some(copy)) if table == copy => Ok(()),
+        (table, copy) => Err(failed(format!(
+            "The copy has {} rows and the table {}: some would be lost.",
+            shown(copy),
+            shown(table)
+        ))),
+    }
+}
+
+async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
+    let left = end_sessions(cx, names).await?;
+    if left.iter().any(|it| it.old) && left.iter().any(|it| it.new) {
+        // Never drop either while it is not certain which of them is the table.
+        return Ok(Err(Fault::new(
+            FaultKind::Unknown,
+            format!("Both {} and {} exist. Check on every node which of them is the table.", names.new, names.old),
+        )));
+    }
+    // The triggers go first: without the table that they write to, every write of the application would fail.
+    let mut dropped = drop_triggers(cx, names, &left).await?;
+    let mut drops: Vec<String> = Vec::new();
+    if left.iter().any(|it| it.new) {
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.new)));
+    }
+    if left.iter().any(|it| it.old) {
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.old)));
+    }
+    if !drops.is_empty() {
+        let mut session = toi::session(cx, "").await?;
+        for drop in &drops {
+            session.execute(drop, None).await?;
+        }
+        session.close().await;
+    }
+    dropped.append(&mut drops);
+    if !dropped.is_empty() {
+        cx.hint(format!("Cleared away: {}.", dropped.join("; ")));
+    }
+    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    while all_traces(&mut cx.nodes, names).await?.iter().any(|it| !it.none()) {
+        if Instant::now() > deadline {
+            return Err(ClusterError::Unsupported("it is still there on some node.".to_owned()));
+        }
+        sleep(LOOK).await;
+    }
+    Ok(Ok(()))
+}
+
+/// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER
+/// IF EXISTS reaches no other node (seen on 10.11.19).
+async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> Result<Vec<String>, ClusterError> {
+    let mut dropped: Vec<String> = Vec::new();
+    for (node, it) in left.iter().enumerate() {
+        for trigger in &it.triggers {
+            let drop = format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(&names.database), quote_name(trigger));
+            triggers::drop_trigger(cx, node, &names.database, trigger, Log::ForReplicas).await?;
+            if !dropped.contains(&drop) {
+                dropped.push(drop);
+            }
+        }
+    }
+    Ok(dropped)
+}
+
+/// Ends the tool's sessions on every node, and waits until none is left. A tool whose process is dead may still have a
+/// chunk running, and one whose process lives on another host ends with its sessions.
+async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>, ClusterError> {
+    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    let mut denied = None;
+    loop {
+        let left = all_traces(&mut cx.nodes, names).await?;
+        if left.iter().all(|it| it.sessions.is_empty()) {
+            return Ok(left);
+        }
+        if Instant::now() > deadline {
+            let text = format!("A session of {COPY_TOOL} does not end.");
+            return Err(denied.unwrap_or(ClusterError::Unsupported(text)));
+        }
+        for (node, it) in left.iter().enumerate() {
+            for thread in &it.sessions {
+                match cx.nodes.connector.kill_connection(&cx.nodes.all[node], *thread).await {
+                    // Also one that is in the middle of a statement in TOI.
+                    Err(error) if error.code() == Some(DENIED) => denied = Some(error),
+                    other => other?,
+                }
+            }
+        }
+        sleep(LOOK).await;
+    }
+}
+
+async fn all_traces(nodes: &mut Nodes, names: &Names) -> Result<Vec<Traces>, ClusterError> {
+    let mut all = Vec::new();
+    for node in 0..nodes.len() {
+        all.push(traces(nodes.observer(node).await?, names).await?);
+    }
+    Ok(all)
+}
+
+async fn definition(session: &mut Session, table: &str) -> Result<String, ClusterError> {
+    let rows = session.query(&format!("SHOW CREATE TABLE {table}")).await?;
+    let shape = || ClusterError::Shape { node: session.node().to_owned(), what: "no definition".to_owned() };
+    rows.first().ok_or_else(shape)?.get(1)
+}
+
+fn shown(count: Option<u64>) -> String {
+    count.map_or_else(|| "an unknown number of".to_owned(), |count| count.to_string())
+}
