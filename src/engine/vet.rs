@@ -34,7 +34,7 @@ pub(super) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
                 };
                 if let Some(row) = rows.iter().next() {
                     let value = row.get::<Option<String>>(0)?.unwrap_or_default();
-                    let sample = if check.shows_keys() { format!(", such as ({value})") } else { String::new() };
+                    let sample = if check.shows_keys { format!(", such as ({value})") } else { String::new() };
                     return Ok(Some((check.clone(), sample)));
                 }
             }

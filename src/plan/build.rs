@@ -76,7 +76,7 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     if decision.method == Method::Rsu && !unchecked {
         // Clients may have written such a row since, until the triggers were there.
         let what = "values that fit only one of the two schemas".to_owned();
-        late_checks.extend(draft.rolling.misfits.map(|sql| LateCheck { what, sql }));
+        late_checks.extend(draft.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
     }
     let mut alternatives = decision.alternatives;
     if decision.method == Method::Refuse && draft.part == Part::Change && fits {

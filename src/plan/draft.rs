@@ -38,8 +38,6 @@ pub struct Draft {
     pub object: Option<String>,
     /// The objects that it makes, changes or drops; `object` is the first.
     pub names: Vec<TableName>,
-    /// What it acts on, where that needs a database and none is in force.
-    pub homeless: Option<String>,
     /// The tables that it concerns, those whose database is known.
     pub tables: Vec<TableName>,
     /// The tables of today in which the rows are that it works on; `None` when it works on none, or they are unknown.
@@ -48,8 +46,6 @@ pub struct Draft {
     pub drops: Vec<String>,
     /// Its clauses.
     pub operations: Vec<ClauseSummary>,
-    /// It may take something away that views, triggers or routines name.
-    pub takes: bool,
     /// The columns of its table that it adds, drops or renames, by their names before and afterwards.
     pub columns: Vec<String>,
     /// What it is to a plan.

@@ -1,5 +1,6 @@
 //! Texts become drafts: their statements, read and judged, and not yet decided on. `build` decides.
 
+use super::input::Input;
 use super::read::Reader;
 use super::{Apart, Draft, Drafts, Named, Part, PartOf, Plan};
 use crate::ddl::ast::Kind;
@@ -27,8 +28,25 @@ impl Drafter<'_> {
     /// # Errors
     /// The first place that cannot be planned at all: see [`Migration::each`]; and text that is no SQL.
     pub fn draft(&self, catalog: &mut Catalog, instead: &Apart) -> Result<Drafts, Unreadable> {
+        let mut reader = Reader::new(catalog, self.profile);
+        let left_out = self.each(instead, |input| reader.statement(input))?;
+        Ok(Drafts { statements: reader.end(), left_out })
+    }
+
+    /// What the texts name. They are parsed for that, and not judged.
+    ///
+    /// # Errors
+    /// As [`Drafter::draft`].
+    pub fn named(&self) -> Result<Named, Unreadable> {
+        let (mut named, mut procedures) = Default::default();
+        self.each(&Apart::new(), |input| Named::add(&mut named, input, &mut procedures))?;
+        Ok(named)
+    }
+
+    /// Hands on each statement that is to run. Returns how many belong to the other way.
+    fn each(&self, instead: &Apart, mut take: impl FnMut(Input<'_>)) -> Result<usize, Unreadable> {
         let mut written = 0;
-        let mut reader = Reader::new(self.database, catalog, self.profile);
+        let mut database = self.database.map(ToOwned::to_owned);
         let mut left_out = 0;
         for text in self.texts {
             let source = Source::new(&text.bytes);
@@ -48,29 +66,29 @@ impl Drafter<'_> {
                     }
                     Some(Runs::Statements(runs)) => runs.iter().map(|sql| (sql.as_str(), None)).collect(),
                 };
+                if let Some(used) = &statement.database {
+                    database = Some(used.to_string());
+                }
                 for (run, known) in runs {
                     written += 1;
                     let whole = [run.to_owned()];
                     let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
                     for (at, part) in parts.iter().enumerate() {
-                        reader.part_of = PartOf { written, number: at + 1, of: parts.len() };
-                        let statement = sql::Statement { text: part, ..statement.clone() };
-                        reader.statement(&text.name, &statement, known.clone());
+                        take(Input {
+                            file: &text.name,
+                            position: statement.position,
+                            text: part,
+                            dialect: statement.dialect,
+                            database: database.as_deref(),
+                            known: known.clone(),
+                            part_of: PartOf { written, number: at + 1, of: parts.len() },
+                        });
                     }
                 }
                 Ok(())
             })?;
         }
-        Ok(Drafts { statements: reader.end(), left_out })
-    }
-
-    /// What the texts name, before anything is known about it.
-    ///
-    /// # Errors
-    /// As [`Drafter::draft`].
-    pub fn named(&self) -> Result<Named, Unreadable> {
-        let mut catalog = Catalog::new(self.profile.settings.clone());
-        self.draft(&mut catalog, &Apart::new()).map(|drafts| Named::by(drafts.statements))
+        Ok(left_out)
     }
 }
 
@@ -93,7 +111,19 @@ fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
 
 /// Reads the statements of a plan once more, as its texts were read, and judges them on `catalog`, which then follows them.
 pub(crate) fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Draft> {
-    let mut reader = Reader::new(None, catalog, profile);
+    let mut reader = Reader::new(catalog, profile);
+    each_of(plan, profile, |input| reader.statement(input));
+    reader.end()
+}
+
+/// What the statements of a plan name.
+pub(crate) fn named_again(plan: &Plan, profile: &ServerProfile) -> Named {
+    let (mut named, mut procedures) = Default::default();
+    each_of(plan, profile, |input| Named::add(&mut named, input, &mut procedures));
+    named
+}
+
+fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)) {
     let initial = profile.settings.dialect;
     let mut dialect = initial;
     let mut file = None;
@@ -101,24 +131,24 @@ pub(crate) fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfil
         if file.replace(&planned.file) != Some(&planned.file) {
             dialect = initial;
         }
-        let statement = sql::Statement {
-            text: &planned.sql,
-            offset: 0,
-            position: Position { line: planned.line, column: 1 },
-            database: None,
-            dialect,
-            unfinished: false,
-        };
-        reader.database.clone_from(&planned.database);
+        let (text, position) = (&planned.sql, Position { line: planned.line, column: 1 });
         // What was followed when the plan was made stands in it as its own statements.
         let followed =
             planned.idle && matches!(planned.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
-        reader.statement(&planned.file, &statement, followed.then_some(Part::LeftOut(CHANGES_NOTHING)));
+        take(Input {
+            file: &planned.file,
+            position,
+            text,
+            dialect,
+            database: planned.database.as_deref(),
+            known: followed.then_some(Part::LeftOut(CHANGES_NOTHING)),
+            part_of: PartOf { written: 0, number: 1, of: 1 },
+        });
         if planned.kind == Kind::Set {
+            let statement = sql::Statement { text, offset: 0, position, database: None, dialect, unfinished: false };
             dialect = sql::dialect_after_set(&statement, initial);
         }
     }
-    reader.end()
 }
 
 /// The drafts of some statements, for tests.
@@ -132,4 +162,32 @@ pub(super) fn drafted(
     let texts = [Text::new("-e", sql)];
     let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some(database), profile };
     drafter.draft(catalog, &Apart::new()).unwrap().statements
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// A table that was not looked up would be planned as if it did not exist.
+    #[test]
+    fn every_table_of_the_drafts_was_named_before() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        for (sql, expected) in [
+            ("ALTER TABLE a ADD n INT; USE e; RENAME TABLE b TO f.c", "d.a e.b f.c"),
+            ("UPDATE a JOIN e.b USING (id) SET a.n = (SELECT MAX(n) FROM c)", "d.a d.c e.b"),
+            ("CREATE TABLE a AS SELECT * FROM b; ALTER TABLE c EXCHANGE PARTITION p WITH TABLE e", "d.a d.b d.c d.e"),
+            ("CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1; DROP VIEW v", "d.a d.v"),
+            ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
+        ] {
+            let texts = [Text::new("-e", sql)];
+            let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let named = drafter.named().unwrap().tables;
+            assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
+            let drafts = drafted(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();
+            let concerned = drafts.flat_map(|draft| draft.tables.into_iter().chain(draft.mentions));
+            assert_eq!(named, concerned.collect::<BTreeSet<_>>(), "{sql}");
+        }
+    }
 }

@@ -1,11 +1,13 @@
 //! What statements name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::dependents::takes;
 use super::facts::TableName;
-use super::{Draft, rows};
+use super::input::Input;
+use super::{Part, part, rows};
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, PartitionOp, Statement};
-use crate::queries::change;
+use crate::queries::{Change, called, change, changes};
 use crate::sql::Dialect;
 
 /// What statements name: what a planner has to look up.
@@ -31,18 +33,54 @@ pub struct Homeless {
 }
 
 impl Named {
-    /// What these drafts name, whatever they were judged on.
-    pub fn by(drafts: Vec<Draft>) -> Self {
-        let mut named = Self::default();
-        for draft in drafts {
-            named.takes |= draft.takes;
-            let place = || format!("{}:{}:{}", draft.file, draft.line, draft.column);
-            named.homeless = named.homeless.or_else(|| Some(Homeless { name: draft.homeless?, place: place() }));
-            named.tables.extend(draft.tables);
-            named.tables.extend(draft.mentions);
-            named.dropped.extend(draft.drops);
+    /// Adds what one statement names.
+    pub(super) fn add(&mut self, input: Input<'_>, procedures: &mut Procedures) {
+        let Input { file, position, text, dialect, database, known, .. } = input;
+        let tree = crate::ddl::parse(text, dialect);
+        let called = procedures.follow(&tree, text, dialect, database);
+        let is_of_rows = known.is_none() && (called.is_some() || part(&tree, text, dialect) == Part::Rows);
+        let (tables, homeless) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
+            Some(change) => {
+                let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
+                (rows::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
+            }
+            None => (tables_of(&tree, database), homeless(&tree, database)),
+        };
+        if self.homeless.is_none() {
+            let place = format!("{file}:{}:{}", position.line, position.column);
+            self.homeless = homeless.map(|name| Homeless { name, place });
         }
-        named
+        self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
+        self.dropped.extend(databases_dropped(&tree));
+        self.takes |= takes(&tree, text);
+    }
+}
+
+/// The texts of the procedures that a migration has made so far, by their whole names in lower case.
+#[derive(Default)]
+pub(super) struct Procedures(BTreeMap<String, String>);
+
+impl Procedures {
+    /// Follows a statement. Where it calls one of the procedures, and that one changes rows only, returns what it changes.
+    pub(super) fn follow(
+        &mut self,
+        tree: &Statement,
+        text: &str,
+        dialect: Dialect,
+        database: Option<&str>,
+    ) -> Option<Change> {
+        match tree.kind {
+            Kind::CreateProcedure => {
+                self.0.insert(tree.objects.first()?.qualified(database).to_ascii_lowercase(), text.to_owned());
+                None
+            }
+            Kind::Call => {
+                let (home, name) = called(text, dialect)?;
+                let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
+                changes(self.0.get(&name.to_ascii_lowercase())?, dialect)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -106,7 +144,7 @@ pub(super) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dia
 }
 
 /// The first name that needs a database and has none.
-pub(super) fn homeless(tree: &Statement, database: Option<&str>) -> Option<String> {
+fn homeless(tree: &Statement, database: Option<&str>) -> Option<String> {
     use Kind as K;
     let lives_in_one = of_tables(tree.kind)
         || matches!(

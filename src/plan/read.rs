@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::dependents::{columns, takes};
+use super::dependents::columns;
 use super::facts::TableName;
+use super::input::Input;
 use super::local::Local;
 use super::loss;
 use super::meanwhile::History;
-use super::named::{databases_dropped, homeless, mentions, of_tables, others, read_by, tables_of};
+use super::named::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
 use super::origin::Origins;
 use super::rows::{self, Transactions};
 use super::temporary::in_one_session;
@@ -22,14 +23,12 @@ use crate::ddl::{
     Alike, Judgement, Loss, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values,
     preparation, rolling, split, way_back, without_effect,
 };
-use crate::queries::{Change, Verb, called, change, changes};
+use crate::queries::{Change, Verb, change};
 use crate::sql::{self, Dialect, Position, TokenKind};
 
 impl Draft {
     /// What a row change concerns.
     fn take_rows(&mut self, change: &Change, database: Option<&str>) {
-        let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
-        self.homeless = nowhere.map(|(_, name)| name.clone());
         self.tables = rows::tables(&change.named, database);
         self.needs = rows::needs(change, database);
         let changed = rows::tables(&change.changed, database);
@@ -79,8 +78,8 @@ struct Met {
 
 /// What the statements so far leave for those after them.
 pub(super) struct Reader<'c> {
-    /// The part of a statement of the texts that comes next.
-    pub(super) part_of: PartOf,
+    /// Where the statement that is being read comes from.
+    part_of: PartOf,
     drafts: Vec<Draft>,
     session: Vec<String>,
     /// Those of them that only set variables of the user's own, and whether their values are computed.
@@ -94,12 +93,12 @@ pub(super) struct Reader<'c> {
     changed: BTreeSet<TableName>,
     origins: Origins,
     history: History,
-    pub(super) database: Option<String>,
+    procedures: Procedures,
     catalog: &'c mut Catalog,
 }
 
 impl<'c> Reader<'c> {
-    pub(super) fn new(database: Option<&str>, catalog: &'c mut Catalog, profile: &ServerProfile) -> Self {
+    pub(super) fn new(catalog: &'c mut Catalog, profile: &ServerProfile) -> Self {
         Self {
             part_of: PartOf { written: 0, number: 1, of: 1 },
             drafts: Vec::new(),
@@ -112,7 +111,7 @@ impl<'c> Reader<'c> {
             changed: BTreeSet::new(),
             origins: Origins::default(),
             history: History::new(catalog.clone()),
-            database: database.map(ToOwned::to_owned),
+            procedures: Procedures::default(),
             catalog,
         }
     }
@@ -150,25 +149,12 @@ impl<'c> Reader<'c> {
         self.drafts
     }
 
-    /// What a call changes, where the migration makes the procedure, and that changes rows only.
-    fn called(&self, text: &str, dialect: Dialect, database: Option<&str>) -> Option<Change> {
-        let (home, name) = called(text, dialect)?;
-        let object = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
-        let makes = |draft: &&Draft| {
-            draft.kind == Kind::CreateProcedure
-                && draft.object.as_ref().is_some_and(|made| made.eq_ignore_ascii_case(&object))
-        };
-        changes(&self.drafts.iter().rev().find(makes)?.sql, dialect)
-    }
-
-    /// Reads a statement. `known` is what it is to the plan where its text does not show it.
-    pub(super) fn statement(&mut self, file: &str, statement: &sql::Statement<'_>, known: Option<Part>) {
-        if let Some(database) = &statement.database {
-            self.database = Some(database.to_string());
-        }
-        let &sql::Statement { text, position, dialect, .. } = statement;
-        let (tree, database) = (crate::ddl::parse(text, dialect), self.database.clone());
-        let written = Written { file, position, text, dialect, tree: &tree, database: database.as_deref() };
+    /// Reads a statement.
+    pub(super) fn statement(&mut self, input: Input<'_>) {
+        let Input { file, position, text, dialect, database, known, part_of } = input;
+        let tree = crate::ddl::parse(text, dialect);
+        let written = Written { file, position, text, dialect, tree: &tree, database };
+        self.part_of = part_of;
         let (part, change) = self.part(written, known);
         self.transactions.follow(&tree, text, &part, self.drafts.len() + 1);
         let met = self.meet(written, &part);
@@ -182,9 +168,9 @@ impl<'c> Reader<'c> {
     }
 
     /// What a statement is to the plan, and the change of rows that it makes.
-    fn part(&self, written: Written<'_>, known: Option<Part>) -> (Part, Option<Change>) {
+    fn part(&mut self, written: Written<'_>, known: Option<Part>) -> (Part, Option<Change>) {
         let Written { text, dialect, tree, database, .. } = written;
-        let called = if tree.kind == Kind::Call { self.called(text, dialect, database) } else { None };
+        let called = self.procedures.follow(tree, text, dialect, database);
         let by_itself = || if called.is_some() { Part::Rows } else { part(tree, text, dialect) };
         match known.unwrap_or_else(by_itself) {
             Part::Rows => match self.transactions.objection(text, dialect) {
@@ -266,13 +252,11 @@ impl<'c> Reader<'c> {
                 .iter()
                 .filter_map(|name| Some(TableName::new(name.database_or(database)?, &name.name.value)))
                 .collect(),
-            homeless: homeless(tree, database),
             rows: None,
             tables: tables_of(tree, database),
             weighs,
             drops: databases_dropped(tree),
             operations: tree.clause_summaries(text),
-            takes: takes(tree, text),
             columns: columns(tree),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
             job: Job::of(tree, &applied, &judgement),

@@ -135,18 +135,14 @@ pub struct LateCheck {
     pub what: String,
     /// The query. The rows that it returns stand in the way.
     pub sql: String,
-}
-
-impl LateCheck {
-    /// Whether the query shows the keys of the rows. A plan that is read back from the journal has its text only.
-    pub(crate) fn shows_keys(&self) -> bool {
-        !self.sql.starts_with("SELECT 1 ")
-    }
+    /// The query returns keys or values that show which rows it found.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shows_keys: bool,
 }
 
 impl From<DataCheck> for LateCheck {
     fn from(check: DataCheck) -> Self {
-        Self { sql: check.some(), what: check.what }
+        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys }
     }
 }
 

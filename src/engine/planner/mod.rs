@@ -31,7 +31,7 @@ use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, Tabl
 use crate::plan::{
     Draft, Drafter, Drafts, Homeless, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan,
     PlannedStatement, Rates, Rolling, Situation, TableGuards, accounts, beyond_reading, build, check, copied_meanwhile,
-    redraft,
+    named_again, redraft,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -228,7 +228,7 @@ pub(crate) async fn recheck(
     let cluster = ClusterState::look(connector, settings, CATCH_UP).await?;
     let (_, server) = cluster.reference()?;
     let profile = profile(server);
-    let named = Named::by(redraft(&saved, &mut Catalog::new(profile.settings.clone()), &profile));
+    let named = named_again(&saved, &profile);
     let mut seen = tables::look(connector, &named, &profile, None).await.map_err(|error| unseen(&error))?;
     let drafts = redraft(&saved, &mut seen.catalog, &profile);
     let node = connector.node(&cluster.order[0]).map_err(|error| unseen(&error))?;

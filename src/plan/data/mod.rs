@@ -37,6 +37,8 @@ pub struct DataCheck {
     pub blind: Option<String>,
     /// It holds an expression of the statement's own, which means what it means in the statement's own session.
     pub as_written: bool,
+    /// The query returns keys or values that show which rows it found.
+    pub shows_keys: bool,
 }
 
 impl DataCheck {
@@ -133,9 +135,10 @@ fn rows_where(
         Err(why) => return source.blind(code, what, why),
     };
     let listed: Vec<String> = names[..if shown { names.len() } else { key }].iter().map(|name| quote(name)).collect();
-    let listed = if listed.is_empty() { "1".to_owned() } else { listed.join(", ") };
+    let shows_keys = !listed.is_empty();
+    let listed = if shows_keys { listed.join(", ") } else { "1".to_owned() };
     let all = format!("SELECT {listed} FROM {relation} WHERE {condition}");
-    DataCheck { code, what, all, blind: None, as_written: false }
+    DataCheck { code, what, all, blind: None, as_written: false, shows_keys }
 }
 
 fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
@@ -219,7 +222,7 @@ impl Questions<'_> {
         let all = format!(
             "SELECT `value` FROM (SELECT {text} AS `value` FROM {relation}{enough}) AS `defaults` WHERE {condition}"
         );
-        Some(DataCheck { code, what, all, blind: None, as_written: true })
+        Some(DataCheck { code, what, all, blind: None, as_written: true, shows_keys: true })
     }
 
     /// The columns that an expression reads. A word that is no column, such as a unit of time, is for the server to read.
@@ -304,7 +307,7 @@ impl Questions<'_> {
             "SELECT {columns}, COUNT(*) AS `rows` FROM {relation} WHERE {} GROUP BY {columns} HAVING COUNT(*) > 1",
             no_nulls.join(" AND ")
         );
-        Some(DataCheck { code: "duplicates", what, all, blind: None, as_written: false })
+        Some(DataCheck { code: "duplicates", what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     /// Rows whose parent is not there. Where the parent's columns were left out, they are those of the same names
@@ -346,7 +349,7 @@ impl Questions<'_> {
         let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
         let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
         let all = format!("SELECT {} FROM {child} WHERE {}{has_parent}", shown.join(", "), set.join(" AND "));
-        Some(DataCheck { code: "orphans", what, all, blind: None, as_written: false })
+        Some(DataCheck { code: "orphans", what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     fn violators(&self, check: &CheckDef) -> DataCheck {
