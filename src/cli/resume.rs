@@ -26,18 +26,27 @@ Examples:
   schema resume --yes --format ndjson")]
 pub(super) struct Args {
     #[command(flatten)]
-    gone: Gone,
+    end: EndArgs,
+}
+
+/// What `resume` and `abort` share.
+#[derive(Debug, clap::Args)]
+pub(super) struct EndArgs {
     #[command(flatten)]
-    gone_nodes: GoneNodes,
+    gone: Gone,
+    /// This node does not come back, or not before the run has ended: the run ends without it. It must get a full state
+    /// transfer when it joins again; repeat it for several.
+    #[arg(long = "gone-node", value_name = "NAME")]
+    gone_nodes: Vec<String>,
     #[command(flatten)]
     consent: Consent,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
-    format: RunFormat,
+    pub(super) format: RunFormat,
     #[command(flatten)]
     metrics: MetricsArg,
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(super) connection: ConnectionArgs,
 }
 
 /// The way out where a load balancer went away for good while a node was drained in it.
@@ -49,61 +58,32 @@ pub(super) struct Gone {
     pub(super) balancers: Vec<String>,
 }
 
-/// The way out where a node went away for good while a run was open.
-#[derive(Debug, clap::Args)]
-pub(super) struct GoneNodes {
-    /// This node does not come back, or not before the run has ended: the run ends without it. It must get a full state
-    /// transfer when it joins again; repeat it for several.
-    #[arg(long = "gone-node", value_name = "NAME")]
-    pub(super) gone_nodes: Vec<String>,
-}
-
-impl Gone {
-    pub(super) fn with(self, nodes: GoneNodes) -> engine::Gone {
-        engine::Gone { balancers: self.balancers, nodes: nodes.gone_nodes }
+impl EndArgs {
+    pub(super) fn gone(&self) -> engine::Gone {
+        engine::Gone { balancers: self.gone.balancers.clone(), nodes: self.gone_nodes.clone() }
     }
 }
 
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start()?;
-    metrics.finish(super::block_on(end(
-        Way::Forward,
-        args.consent,
-        &args.gone.with(args.gone_nodes),
-        args.format,
-        &args.connection,
-        global,
-    )))
+    end(Way::Forward, &args.end, global)
 }
 
 /// Ends the open run, one way or the other.
-pub(super) async fn end(
-    way: Way,
-    consent: Consent,
-    gone: &engine::Gone,
-    format: RunFormat,
-    connection: &ConnectionArgs,
-    global: &Global,
-) -> Result<ExitCode, Failure> {
-    let mut view = RunView::new(format, global.quiet);
-    let ended = take_over(way, consent, gone, connection, global, &mut view).await;
-    match view.pass_on(ended)? {
+pub(super) fn end(way: Way, args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {
+    let metrics = args.metrics.start()?;
+    let mut view = RunView::new(args.format, global.quiet);
+    let ended = super::block_on(take_over(way, args, global, &mut view));
+    metrics.finish(view.pass_on(ended).and_then(|ending| match ending {
         Some(ending) => Ok(view.finish(&ending)),
         None => view.finish_idle(NOTHING_OPEN),
-    }
+    }))
 }
 
 /// `None` when no run is open.
-async fn take_over(
-    way: Way,
-    consent: Consent,
-    gone: &engine::Gone,
-    connection: &ConnectionArgs,
-    global: &Global,
-    view: &mut RunView,
-) -> Result<Option<Ending>, Failure> {
+async fn take_over(way: Way, args: &EndArgs, global: &Global, view: &mut RunView) -> Result<Option<Ending>, Failure> {
+    let (consent, gone) = (args.consent, &args.gone());
     let command = if way == Way::Back { "schema abort" } else { "schema resume" };
-    let settings = global.settings_to_change(command, "schema status", connection)?;
+    let settings = global.settings_to_change(command, "schema status", &args.connection)?;
     engine::announce(if way == Way::Back { "abort" } else { "resume" }, &settings);
     let connector = Connector::open(&settings).await?;
     let mut agreed = None;
