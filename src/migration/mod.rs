@@ -32,7 +32,7 @@ use self::template::Template;
 pub use self::together::Shown;
 pub(crate) use self::together::systems;
 pub use self::variants::replaced;
-use crate::sql::{self, Content, Dialect, Lexer, Source, TokenKind};
+use crate::sql::{self, ClientCommand, Content, Dialect, Lexer, Source, TokenKind};
 
 /// Which way a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -209,10 +209,8 @@ impl<'a> Migration<'a> {
                 return Err(self.unreadable(bad, NOT_TEXT));
             }
             match piece.content {
-                Content::Client(command) => {
-                    if let Some(refusal) = command.refusal {
-                        return Err(self.unreadable(piece.span.start, &refusal));
-                    }
+                Content::Client(ClientCommand { refusal: Some(refusal), .. }) => {
+                    return Err(self.unreadable(piece.span.start, &refusal));
                 }
                 Content::Statement(statement) => {
                     if let Some(doubt) = self.section(statement.offset).doubt {
@@ -224,7 +222,7 @@ impl<'a> Migration<'a> {
                     let text = self.as_written(&statement)?;
                     visit(&sql::Statement { text: &text, ..statement })?;
                 }
-                Content::Trivia(_) | Content::Delimiter => {}
+                Content::Client(_) | Content::Trivia(_) | Content::Delimiter => {}
             }
         }
         Ok(others)
@@ -239,8 +237,8 @@ impl<'a> Migration<'a> {
             let next = self.sections.iter().map(|section| section.start).find(|start| *start > section.start);
             let within = section.start..next.unwrap_or(self.text.len());
             // Everything else becomes white space, so that lines and columns stay.
-            let mut code: Vec<u8> =
-                self.text.bytes().map(|byte| if matches!(byte, b'\n' | b'\r') { byte } else { b' ' }).collect();
+            let mut code = self.text.as_bytes().to_vec();
+            blank_out(&mut code);
             for range in self.rollbacks.iter().filter(|range| within.contains(&range.start)) {
                 let written = self.text[range.clone()].trim().to_ascii_lowercase();
                 if written.starts_with("changesetid") {
@@ -351,8 +349,7 @@ fn code<'a>(
         }
     }
     for range in blank {
-        let blank = bytes[range.clone()].iter_mut().filter(|byte| !matches!(byte, b'\n' | b'\r'));
-        blank.for_each(|byte| *byte = b' ');
+        blank_out(&mut bytes[range.clone()]);
     }
     for start in breakpoints {
         bytes[start..start + BREAKPOINT.len()].fill(b' ');
@@ -370,8 +367,7 @@ fn code<'a>(
                     Some(lines) => rest.split_inclusive('\n').take(lines + 1).map(str::len).sum(),
                     None => rest.find("ignoreLines:end").unwrap_or(rest.len()),
                 };
-                let ignored = &mut bytes[start + line.len()..start + line.len() + end];
-                ignored.iter_mut().filter(|byte| !matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+                blank_out(&mut bytes[start + line.len()..start + line.len() + end]);
                 continue;
             }
             _ => continue,
@@ -390,6 +386,11 @@ fn code<'a>(
     }
     // Whole lines became spaces and delimiters, and placeholders are ASCII, so this is still UTF-8.
     String::from_utf8(bytes).map_or(Cow::Borrowed(text), Cow::Owned)
+}
+
+/// Turns all bytes into spaces, but for the ends of lines.
+fn blank_out(bytes: &mut [u8]) {
+    bytes.iter_mut().filter(|byte| !matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
 }
 
 /// Lines that begin with `--` and go on without a space (`--changeset`, `-----`): frameworks drop them, and a server would
@@ -428,9 +429,7 @@ fn comment_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         let start = offset;
         offset += line.len();
         let body = line.trim_start_matches(['\u{feff}', ' ', '\t']);
-        body.starts_with(['-', '#'])
-            .then(|| (start + line.len() - body.len(), body.trim_end()))
-            .filter(|(_, body)| body.starts_with("--") || body.starts_with('#'))
+        (body.starts_with("--") || body.starts_with('#')).then(|| (start + line.len() - body.len(), body.trim_end()))
     })
 }
 

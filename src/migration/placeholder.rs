@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crate::sql::spliced;
+
 /// Where placeholders stand, with their names.
 pub(super) fn find(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
     let mut after = 0;
@@ -55,16 +57,7 @@ fn between_signs(rest: &str) -> Option<&str> {
 
 /// Puts the values in the places of their names. What has no value stays.
 pub fn fill(text: &str, values: &BTreeMap<String, String>) -> String {
-    let mut filled = String::with_capacity(text.len());
-    let mut from = 0;
-    for (range, name) in find(text) {
-        let Some(value) = values.get(name) else { continue };
-        filled.push_str(&text[from..range.start]);
-        filled.push_str(value);
-        from = range.end;
-    }
-    filled.push_str(&text[from..]);
-    filled
+    spliced(text, find(text).filter_map(|(range, name)| Some((range, values.get(name)?))))
 }
 
 #[cfg(test)]

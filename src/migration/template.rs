@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use super::system::named_in;
-use crate::sql::{Dialect, Lexer, TokenKind};
+use crate::sql::{Dialect, Lexer};
 
 /// What a template's tags make of a text.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
     }
     let mut open: Vec<Open> = Vec::new();
     let mut after = 0;
-    for token in Lexer::new(text, dialect).filter(|token| token.kind == TokenKind::Punct(b'{')) {
+    for token in Lexer::new(text, dialect).filter(|token| token.is_punct(b'{')) {
         let start = token.span.range().start;
         let closing = match text.as_bytes().get(start + 1) {
             Some(b'{') => "}}",

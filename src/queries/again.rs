@@ -7,16 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 
 use sqlparser::ast::{self, BinaryOperator, Expr, Ident, Query, Visit, Visitor};
-use sqlparser::dialect::MySqlDialect;
-use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token as End};
 
 use super::change::AGGREGATES;
 use super::parts::{assignments, condition, sides};
+use super::syntax::parser;
 use super::{Change, Verb};
 use crate::ddl::ast::is_volatile;
 use crate::ddl::gives_one_value;
-use crate::sql::{Dialect, Token, TokenKind, quote_name, tokens, unquote};
+use crate::sql::{Dialect, Token, TokenKind, quote_name, text_of, tokens};
 
 /// An UPDATE that changes each row of one table for itself, in pieces.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,7 +134,7 @@ impl Step {
         let (from, to) = condition(sql, dialect);
         let condition = if from == to { None } else { Some(Value::read(sql[from..to].trim())?) };
         let mut step = Self {
-            tables: sql[named.first()?.span.start as usize..named.last()?.span.end as usize].to_owned(),
+            tables: text_of(sql, named)?.to_owned(),
             called,
             joins: divisible.shown.is_some(),
             sets,
@@ -214,7 +213,7 @@ impl Step {
 
     /// Whether there is a quotient: it has more digits in a column than in an expression.
     fn divides(&self, text: &str) -> bool {
-        tokens(text, self.dialect).iter().any(|token| token.kind == TokenKind::Punct(b'/'))
+        tokens(text, self.dialect).iter().any(|token| token.is_punct(b'/'))
     }
 
     /// Whether it looks at what a column holds, and not only whether it is NULL.
@@ -226,7 +225,7 @@ impl Step {
 
 impl Value {
     fn read(text: &str) -> Option<Self> {
-        let mut parser = Parser::new(&MySqlDialect {}).with_recursion_limit(200).try_with_sql(text).ok()?;
+        let mut parser = parser(text)?;
         // The word stands for another value later.
         let read = parser.parse_expr().ok().filter(|_| !text.eq_ignore_ascii_case("DEFAULT"))?;
         let is_fixed = matches!(&read, Expr::Value(value) if value.value != ast::Value::Null);
@@ -262,9 +261,8 @@ impl Value {
 
 /// The name of the only table of an UPDATE, as its columns may be written: `t`, `d.t`, `t x`, `t AS x`.
 fn only_name(sql: &str, named: &[Token], dialect: Dialect) -> Option<String> {
-    let is_name = |token: &Token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted);
     let rest = match named {
-        [_, dot, _, rest @ ..] if dot.kind == TokenKind::Punct(b'.') => rest,
+        [_, dot, _, rest @ ..] if dot.is_punct(b'.') => rest,
         [_, rest @ ..] => rest,
         [] => return None,
     };
@@ -275,9 +273,8 @@ fn only_name(sql: &str, named: &[Token], dialect: Dialect) -> Option<String> {
         _ => return None,
     };
     // IGNORE turns values that do not fit into others.
-    let is_option =
-        ["IGNORE", "LOW_PRIORITY"].iter().any(|word| named.first().is_some_and(|first| first.is_word(sql, word)));
-    (is_name(last) && !is_option).then(|| unquote(last.text(sql), last.kind, dialect).into_owned())
+    let is_option = named.first()?.is_any(sql, &["IGNORE", "LOW_PRIORITY"]);
+    (last.is_name() && !is_option).then(|| last.unquoted(sql, dialect).into_owned())
 }
 
 /// Functions that need no brackets.
@@ -337,13 +334,11 @@ impl Visitor for Reader<'_> {
     }
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-        let found = match expr {
-            Expr::Identifier(name) => self.column(std::slice::from_ref(name)),
-            Expr::CompoundIdentifier(names) => self.column(names),
-            Expr::IsNull(_) | Expr::IsNotNull(_) => {
-                self.asked = Asked::Null;
-                Some(())
-            }
+        let read = |found: Option<()>| found.map_or(ControlFlow::Break(()), ControlFlow::Continue);
+        match expr {
+            Expr::Identifier(name) => read(self.column(std::slice::from_ref(name)))?,
+            Expr::CompoundIdentifier(names) => read(self.column(names))?,
+            Expr::IsNull(_) | Expr::IsNotNull(_) => self.asked = Asked::Null,
             Expr::Function(function) => {
                 const WITH_WORD: &[&str] = &["default", "get_format", "timestampadd", "timestampdiff", "values"];
                 let name = function.name.to_string().to_lowercase();
@@ -357,15 +352,11 @@ impl Visitor for Reader<'_> {
                 let reads_a_time = name == "unix_timestamp" && function.args.to_string() != "()";
                 self.value.is_volatile |= is_volatile(&name) && !reads_a_time
                     || !(self.is_word || gives_one_value(&name) || AGGREGATES.contains(&name.as_str()));
-                Some(())
             }
-            _ => {
-                // What was asked was for the expression that comes right after.
-                self.asked = Asked::Value;
-                Some(())
-            }
-        };
-        found.map_or(ControlFlow::Break(()), ControlFlow::Continue)
+            // What was asked was for the expression that comes right after.
+            _ => self.asked = Asked::Value,
+        }
+        ControlFlow::Continue(())
     }
 }
 

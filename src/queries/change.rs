@@ -3,13 +3,11 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Assignment, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
-use sqlparser::dialect::MySqlDialect;
-use sqlparser::parser::Parser;
 
-use super::divide::{self, Divisible, Whole, targets};
-use super::name::{Name, name};
+use super::divide::{self, Divisible, Whole};
+use super::syntax::{Name, name, parse, targets};
 use crate::ddl::ast::is_volatile;
-use crate::sql::{self, Dialect, TokenKind, tokens, unquote};
+use crate::sql::{Dialect, Token, TokenKind, find_outside, spliced, text_of, tokens};
 
 /// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -83,7 +81,6 @@ impl Change {
 /// Reads a statement; `None` when it is no INSERT, UPDATE, DELETE or REPLACE that the parser knows.
 pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
     if sets_sequence(sql, dialect) {
-        let needs_session = needs_session(sql, dialect);
         return Some(Change {
             verb: Verb::Update,
             changed: Vec::new(),
@@ -92,7 +89,7 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
             lists: true,
             settles: false,
             chains: false,
-            needs_session,
+            needs_session: needs_session(sql, dialect),
         });
     }
     let plain = without_options(&without_sequences(sql, dialect), dialect);
@@ -144,7 +141,7 @@ fn reads_set(update: &ast::Update, named: &[Name], or_own: bool) -> bool {
     let one_name_each = !named.iter().any(is_twice);
     let is_set = |own: &Assignment, of: Option<&str>, column: &str| {
         let set = update.assignments.iter().filter(|other| or_own || !std::ptr::eq(*other, own)).flat_map(targets);
-        set.into_iter().any(|(table, set)| {
+        set.map(name).any(|(table, set)| {
             let apart =
                 table.as_deref().or(only.as_deref()).zip(of).is_some_and(|(table, of)| !table.eq_ignore_ascii_case(of));
             set.eq_ignore_ascii_case(column) && !(apart && one_name_each)
@@ -173,15 +170,12 @@ fn a_value_has(update: &ast::Update, is_so: &dyn Fn(&Assignment, &Expr) -> bool)
 /// Whether a statement is `SELECT SETVAL(s, 1000)` or `DO SETVAL(..)`: it reads no row, and moves a sequence on.
 pub(crate) fn sets_sequence(sql: &str, dialect: Dialect) -> bool {
     let tokens = tokens(sql, dialect);
-    let asks = tokens.first().is_some_and(|first| first.is_word(sql, "SELECT") || first.is_word(sql, "DO"));
-    asks && tokens.windows(2).any(|two| {
-        (two[0].is_word(sql, "SETVAL") || two[0].is_word(sql, "NEXTVAL")) && two[1].kind == TokenKind::Punct(b'(')
-    })
+    let asks = tokens.first().is_some_and(|first| first.is_any(sql, &["SELECT", "DO"]));
+    asks && tokens.windows(2).any(|two| two[0].is_any(sql, &["SETVAL", "NEXTVAL"]) && two[1].is_punct(b'('))
 }
 
 fn read(sql: &str) -> Option<ast::Statement> {
-    let parser = Parser::new(&MySqlDialect {}).with_recursion_limit(200).try_with_sql(sql);
-    let [statement] = parser.ok()?.parse_statements().ok()?.try_into().ok()?;
+    let [statement] = parse(sql)?.try_into().ok()?;
     Some(statement)
 }
 
@@ -189,33 +183,14 @@ fn read(sql: &str) -> Option<ast::Statement> {
 pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
-    let mut depth = 0_usize;
-    let outer: Vec<usize> = (0..tokens.len())
-        .filter(|at| {
-            let inside = depth > 0;
-            match tokens[*at].kind {
-                TokenKind::Punct(b'(') => depth += 1,
-                TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            !inside
-        })
-        .collect();
-    let first = |words: &[&str]| outer.iter().copied().find(|at| words.iter().any(|word| is(*at, word)));
+    let first = |words: &[&str]| find_outside(&tokens, |token| token.is_any(sql, words));
     let ends = (1..tokens.len())
-        .find(|at| {
-            is(*at, "ON") && is(at + 1, "DUPLICATE")
-                || is(*at, "RETURNING")
-                || tokens[*at].kind == TokenKind::Punct(b';')
-        })
+        .find(|at| is(*at, "ON") && is(at + 1, "DUPLICATE") || is(*at, "RETURNING") || tokens[*at].is_punct(b';'))
         .unwrap_or(tokens.len());
-    let text = |from: usize, to: usize| {
-        let last = tokens.get(to.checked_sub(1)?).filter(|_| from < to)?;
-        sql.get(tokens[from].span.start as usize..last.span.end as usize)
-    };
+    let text = |from: usize, to: usize| text_of(sql, tokens.get(from..to)?);
     if is(0, "INSERT") || is(0, "REPLACE") {
         let query = (0..tokens.len()).find(|at| is(*at, "SELECT") || is(*at, "WITH"))?;
-        let opens = |at: &usize| tokens[*at].kind == TokenKind::Punct(b'(');
+        let opens = |at: &usize| tokens[*at].is_punct(b'(');
         return text((0..query).rev().take_while(opens).last().unwrap_or(query), ends).map(ToOwned::to_owned);
     }
     let condition = first(&["WHERE", "ORDER", "LIMIT"]).unwrap_or(ends);
@@ -226,17 +201,11 @@ pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
 /// The statement without the words after its verb that say how rows are written, and which the parser does not know everywhere.
 fn without_options(sql: &str, dialect: Dialect) -> String {
     const OPTIONS: &[&str] = &["DELAYED", "HIGH_PRIORITY", "IGNORE", "LOW_PRIORITY"];
-    let mut read = sql.to_owned();
     let tokens = tokens(sql, dialect);
     let deletes = tokens.first().is_some_and(|verb| verb.is_word(sql, "DELETE"));
-    let is_option = |token: &&sql::Token| {
-        OPTIONS.iter().any(|word| token.is_word(sql, word)) || deletes && token.is_word(sql, "QUICK")
-    };
-    for token in tokens.iter().skip(1).take_while(is_option) {
-        let place = token.span.start as usize..token.span.end as usize;
-        read.replace_range(place.clone(), &" ".repeat(place.len()));
-    }
-    read
+    let is_option = |token: &&Token| token.is_any(sql, OPTIONS) || deletes && token.is_word(sql, "QUICK");
+    let options = tokens.iter().skip(1).take_while(is_option);
+    spliced(sql, options.map(|token| (token.span.range(), " ".repeat(token.span.range().len()))))
 }
 
 /// `NEXT VALUE FOR s` as `NEXTVAL(s)`, which is the same and which the parser knows.
@@ -244,7 +213,7 @@ fn without_sequences(sql: &str, dialect: Dialect) -> String {
     let tokens = tokens(sql, dialect);
     let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
     let name = |at: usize| {
-        let dot = tokens.get(at + 1).is_some_and(|token| token.kind == TokenKind::Punct(b'.'));
+        let dot = tokens.get(at + 1).is_some_and(|token| token.is_punct(b'.'));
         let last = tokens.get(if dot { at + 2 } else { at })?;
         Some((tokens.get(at)?.span.start as usize, last.span.end as usize))
     };
@@ -265,14 +234,10 @@ fn without_sequences(sql: &str, dialect: Dialect) -> String {
 /// `UPDATE a, b SET ..` as `UPDATE a JOIN b SET ..`, which is the same and which the parser knows.
 fn joined(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
-    let mut read = sql.to_owned();
     let before = tokens.iter().take_while(|token| !token.is_word(sql, "SET"));
-    let commas: Vec<usize> =
-        before.filter(|token| token.kind == TokenKind::Punct(b',')).map(|token| token.span.start as usize).collect();
-    for at in commas.iter().rev() {
-        read.replace_range(*at..at + 1, " JOIN ");
-    }
-    (!commas.is_empty()).then_some(read)
+    let joins: Vec<_> =
+        before.filter(|token| token.is_punct(b',')).map(|comma| (comma.span.range(), " JOIN ")).collect();
+    (!joins.is_empty()).then(|| spliced(sql, joins))
 }
 
 /// Functions that gather rows, in lower case.
@@ -339,8 +304,8 @@ fn lists(insert: &ast::Insert) -> bool {
 pub(super) fn needs_session(sql: &str, dialect: Dialect) -> bool {
     const FUNCTIONS: &[&str] = &["LAST_INSERT_ID", "ROW_COUNT", "FOUND_ROWS", "LASTVAL"];
     tokens(sql, dialect).iter().any(|token| match token.kind {
-        TokenKind::Variable => !unquote(token.text(sql), token.kind, dialect).starts_with("@@"),
-        TokenKind::Word => FUNCTIONS.iter().any(|function| token.is_word(sql, function)),
+        TokenKind::Variable => !token.text(sql).starts_with("@@"),
+        TokenKind::Word => token.is_any(sql, FUNCTIONS),
         _ => false,
     })
 }

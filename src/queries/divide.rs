@@ -2,12 +2,9 @@
 //!
 //! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys.
 
-use sqlparser::ast::{
-    self, Assignment, AssignmentTarget, Delete, FromTable, Insert, ObjectName, Query, SetExpr, TableFactor,
-    TableWithJoins, Update,
-};
+use sqlparser::ast::{self, Delete, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
 
-use super::name::{Name, name};
+use super::syntax::{Name, factors, name, targets};
 
 /// How a statement may be divided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +58,7 @@ pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, Whole> {
 pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, Whole>) {
     let list = std::slice::from_ref(&update.table);
     let tables = joined_tables(list);
-    let sets: Vec<Name> = update.assignments.iter().flat_map(targets).collect();
+    let sets: Vec<Name> = update.assignments.iter().flat_map(targets).map(name).collect();
     let set = match tables.as_slice() {
         [only] => Some(only.clone()),
         _ => sets.first().and_then(|(of, _)| one_of(&tables, of.as_deref()?)),
@@ -101,19 +98,16 @@ pub(super) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, Whole>) {
 /// The tables of a list, without queries that stand among them.
 fn joined_tables(list: &[TableWithJoins]) -> Vec<Joined> {
     let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
-    let factors = list
-        .iter()
-        .flat_map(|table| std::iter::once(&table.relation).chain(table.joins.iter().map(|join| &join.relation)));
-    factors
-        .filter_map(|factor| match factor {
-            TableFactor::Table { name: table, alias, .. } => {
-                let name = name(table);
-                let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
-                Some(Joined { name, shown: (!alone).then_some(shown) })
-            }
-            _ => None,
-        })
-        .collect()
+    let all = list.iter().flat_map(factors);
+    all.filter_map(|factor| match factor {
+        TableFactor::Table { name: table, alias, .. } => {
+            let name = name(table);
+            let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
+            Some(Joined { name, shown: (!alone).then_some(shown) })
+        }
+        _ => None,
+    })
+    .collect()
 }
 
 /// The one whose columns are written with that name; `None` where there are several.
@@ -129,8 +123,7 @@ fn changed(one: Option<&Joined>, all: &[Joined]) -> Vec<Name> {
 
 /// Whether no query stands among the tables: it would run again for each part.
 fn holds_no_query(list: &[TableWithJoins]) -> bool {
-    let count: usize = list.iter().map(|table| 1 + table.joins.len()).sum();
-    joined_tables(list).len() == count
+    list.iter().flat_map(factors).all(|factor| matches!(factor, TableFactor::Table { .. }))
 }
 
 /// The first table of a query that gives rows for each of its rows, or none.
@@ -161,13 +154,4 @@ fn first_table(query: &Query) -> Option<Joined> {
     let tables = joined_tables(&select.from);
     let first = tables.first().filter(|_| plain)?;
     one_of(&tables, first.shown.as_deref().unwrap_or(&first.name.1))
-}
-
-/// The columns that an assignment sets, each with the table that is written before it.
-pub(super) fn targets(assignment: &Assignment) -> Vec<Name> {
-    let names: &[ObjectName] = match &assignment.target {
-        AssignmentTarget::ColumnName(column) => std::slice::from_ref(column),
-        AssignmentTarget::Tuple(columns) => columns,
-    };
-    names.iter().map(name).collect()
 }

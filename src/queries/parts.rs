@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Change;
 use crate::ddl::model::{BaseType, KeyKind as Kind, Table};
-use crate::sql::{Dialect, TableName, Token, TokenKind, quote_name, tokens};
+use crate::sql::{Dialect, TableName, Token, comma_separated, find_outside, quote_name, text_of, tokens};
 
 /// How the values of a key's column are written into SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,33 +86,16 @@ fn kind(base: &BaseType) -> Option<KeyKind> {
 
 /// The column and the value of an assignment.
 pub(super) fn sides<'a>(sql: &'a str, assignment: &[Token]) -> Option<(&'a str, &'a str)> {
-    let text = |part: &[Token]| sql.get(part.first()?.span.start as usize..part.last()?.span.end as usize);
-    let sign = assignment.iter().position(|token| token.kind == TokenKind::Punct(b'='))?;
-    Some((text(&assignment[..sign])?, text(assignment.get(sign + 1..)?)?))
+    let sign = assignment.iter().position(|token| token.is_punct(b'='))?;
+    Some((text_of(sql, &assignment[..sign])?, text_of(sql, &assignment[sign + 1..])?))
 }
 
 /// The assignments of an UPDATE, each from its name to a comma.
 pub(super) fn assignments<'a>(sql: &str, tokens: &'a [Token]) -> Option<Vec<&'a [Token]>> {
-    let mut depth = 0_usize;
-    let mut set = None;
-    let mut pieces = Vec::new();
-    for (at, token) in tokens.iter().enumerate() {
-        let outer = depth == 0;
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-            _ if !outer => {}
-            _ if token.is_word(sql, "SET") && set.is_none() => set = Some(at + 1),
-            _ if token.is_word(sql, "WHERE") || token.kind == TokenKind::Punct(b';') => {
-                pieces.push(tokens.get(set.take()?..at)?);
-                break;
-            }
-            TokenKind::Punct(b',') if set.is_some() => pieces.push(tokens.get(set.replace(at + 1)?..at)?),
-            _ => {}
-        }
-    }
-    pieces.extend(set.and_then(|from| tokens.get(from..)));
-    Some(pieces)
+    let ends = |token: Token| token.is_word(sql, "WHERE") || token.is_punct(b';');
+    let head = &tokens[..find_outside(tokens, ends).unwrap_or(tokens.len())];
+    let set = find_outside(head, |token| token.is_word(sql, "SET"))?;
+    Some(comma_separated(&head[set + 1..]).collect())
 }
 
 /// The statement with one more condition, at the place of the others.
@@ -127,22 +110,11 @@ fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
 /// The condition of the outermost WHERE, or the place where one would stand.
 pub(super) fn condition(sql: &str, dialect: Dialect) -> (usize, usize) {
     let tokens = tokens(sql, dialect);
-    let mut depth = 0_usize;
-    let mut outer = Vec::new();
-    for token in &tokens {
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-            _ if depth == 0 => outer.push(*token),
-            _ => {}
-        }
-    }
     // A `;` stands at the end where the delimiter is another one.
-    let last = tokens.iter().rev().find(|token| token.kind != TokenKind::Punct(b';'));
+    let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
     let end = last.map_or(sql.len(), |token| token.span.end as usize);
-    let is = |word| move |token: &&Token| token.is_word(sql, word);
-    match outer.iter().find(is("WHERE")) {
-        Some(found) => (found.span.end as usize, end),
+    match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {
+        Some(at) => (tokens[at].span.end as usize, end),
         None => (end, end),
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn plain(sql: &str, dialect: Dialect) -> (Form, String) {
 fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
     let mut pieces: Vec<Piece> = Vec::new();
     let mut end = 0;
-    for token in Lexer::new(sql, dialect).filter(|token| token.kind.is_significant()) {
+    for token in Lexer::new(sql, dialect).significant() {
         let written = token.text(sql);
         let apart = token.span.start != end;
         end = token.span.end;
@@ -149,7 +149,7 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
             pieces.pop();
             continue;
         }
-        let apart = apart || token.kind != TokenKind::Punct(b'.') && needs_space(&pieces);
+        let apart = apart || !token.is_punct(b'.') && needs_space(&pieces);
         pieces.push(Piece { text, word, apart, value });
         // So does the first row.
         if let [.., first, value, close, comma, open, next, end] = &pieces[..]
@@ -245,7 +245,7 @@ pub(super) fn words(sql: &str, dialect: Dialect) -> Vec<String> {
     for token in Lexer::new(sql, dialect) {
         match token.kind {
             TokenKind::Word | TokenKind::Quoted => {
-                words.push(unquote(token.text(sql), token.kind, dialect).to_lowercase());
+                words.push(token.unquoted(sql, dialect).to_lowercase());
             }
             TokenKind::String => {
                 let parts = token.text(sql).split(|char: char| !(char.is_alphanumeric() || matches!(char, '_' | '$')));

@@ -1,12 +1,13 @@
 //! Views, triggers, routines and events: what their texts use.
 
 use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
 
 use super::Verb;
 use super::plain::words;
 use super::uses::{Around, Known, Reading, Uses, lower, results, used};
 use crate::ddl::ast::{Kind, Statement};
-use crate::sql::{self, Dialect, Span, TableName, Token, TokenKind, tokens};
+use crate::sql::{self, Dialect, Parentheses, Span, TableName, Token, TokenKind, comma_separated, text_of, tokens};
 use crate::verify::{Object, ObjectKind};
 
 /// A view, trigger, routine or event with its text.
@@ -53,6 +54,8 @@ impl Program {
         let after_name = all.partition_point(|token| token.span.end <= name.span().end);
         let head = &all[after_name..];
         let find = |word: &str| head.iter().position(|token| token.is_word(text, word));
+        let between =
+            |range: Range<usize>| head.get(range).and_then(|part| text_of(text, part)).unwrap_or_default().to_owned();
         let mut parameters = String::new();
         let mut on = None;
         let begins = match kind {
@@ -62,8 +65,8 @@ impl Program {
                 let row = find("ROW")? + 1;
                 let verb = head.iter().find_map(|token| Verb::of_trigger(token.text(text)))?;
                 let table = head.get(find("ON")? + 1..row)?;
-                let names: Vec<String> = (table.iter().filter(|token| token.kind != TokenKind::Punct(b'.')))
-                    .map(|token| sql::unquote(token.text(text), token.kind, dialect).into_owned())
+                let names: Vec<String> = (table.iter().filter(|token| !token.is_punct(b'.')))
+                    .map(|token| token.unquoted(text, dialect).into_owned())
                     .take_while(|name| !name.eq_ignore_ascii_case("for"))
                     .collect();
                 on = match names.as_slice() {
@@ -71,19 +74,17 @@ impl Program {
                     [database, table] => Some((TableName::new(database, table), verb)),
                     _ => None,
                 };
-                let order = head
-                    .get(row)
-                    .is_some_and(|token| token.is_word(text, "FOLLOWS") || token.is_word(text, "PRECEDES"));
+                let order = head.get(row).is_some_and(|token| token.is_any(text, &["FOLLOWS", "PRECEDES"]));
                 if order { row + 2 } else { row }
             }
             ObjectKind::Function | ObjectKind::Procedure => {
                 let close = closing(head);
-                parameters = between(text, head.get(1..close).unwrap_or_default()).to_owned();
+                parameters = between(1..close);
                 close + 1
             }
             _ => 0,
         };
-        let text = between(text, head.get(begins..).unwrap_or_default()).to_owned();
+        let text = between(begins..head.len());
         Some(Self { object, on, parameters, text, dialect })
     }
 
@@ -101,11 +102,9 @@ impl Program {
             return used(&self.text, &reading, &around);
         }
         let parameters = tokens(&self.parameters, self.dialect);
-        for part in by_commas(&parameters) {
-            let name = part
-                .iter()
-                .find(|token| !["IN", "OUT", "INOUT"].iter().any(|word| token.is_word(&self.parameters, word)));
-            around.locals.extend(name.map(|name| name_of(*name, &self.parameters, self.dialect)));
+        for part in comma_separated(&parameters) {
+            let name = part.iter().find(|token| !token.is_any(&self.parameters, &["IN", "OUT", "INOUT"]));
+            around.locals.extend(name.map(|name| name.unquoted(&self.parameters, self.dialect).to_lowercase()));
         }
         // What stands in a file has its type before the body; the server keeps the body alone.
         let typed = tokens(&self.text, self.dialect).first().is_some_and(|first| first.is_word(&self.text, "RETURNS"));
@@ -128,7 +127,7 @@ impl Program {
             uses.add(used(&format!("DO {condition}"), &reading, &around));
         }
         // What is put together as a text may name anything that stands in the texts.
-        if all.iter().any(|token| token.is_word(&text, "PREPARE") || token.is_word(&text, "EXECUTE")) {
+        if all.iter().any(|token| token.is_any(&text, &["PREPARE", "EXECUTE"])) {
             let texts = all.iter().filter(|token| token.kind == TokenKind::String);
             let texts: Vec<&str> = texts.map(|token| token.text(&text)).collect();
             uses.unread.push(words(&texts.join(" "), self.dialect).into_iter().collect());
@@ -144,17 +143,13 @@ impl Program {
         }
         let mut names = Vec::new();
         for pair in all[1..].chunks(2) {
-            names.extend(pair.first().map(|name| name_of(*name, statement, self.dialect)));
-            if pair.get(1).is_none_or(|next| next.kind != TokenKind::Punct(b',')) {
+            names.extend(pair.first().map(|name| name.unquoted(statement, self.dialect).to_lowercase()));
+            if pair.get(1).is_none_or(|next| !next.is_punct(b',')) {
                 break;
             }
         }
         names
     }
-}
-
-fn name_of(token: Token, text: &str, dialect: Dialect) -> String {
-    sql::unquote(token.text(text), token.kind, dialect).to_lowercase()
 }
 
 /// The number of the parenthesis that closes the first one.
@@ -171,54 +166,26 @@ fn closing(tokens: &[Token]) -> usize {
     tokens.len()
 }
 
-fn by_commas(tokens: &[Token]) -> Vec<&[Token]> {
-    let mut depth = 0_i32;
-    let parts = tokens.split(|token| {
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth -= 1,
-            _ => {}
-        }
-        depth == 0 && token.kind == TokenKind::Punct(b',')
-    });
-    parts.collect()
-}
-
-fn between<'t>(text: &'t str, tokens: &[Token]) -> &'t str {
-    match tokens {
-        [first, .., last] => first.span.to(last.span).of(text),
-        [only] => only.text(text),
-        [] => "",
-    }
-}
-
 /// What stands between the statements of a body, and is looked at to find out which of them run.
 fn conditions<'t>(text: &'t str, begin: usize, all: &[Token], statements: &[Span]) -> Vec<&'t str> {
     let mut found = Vec::new();
     let mut open: Vec<Token> = Vec::new();
-    let mut depth = 0_usize;
+    let mut parentheses = Parentheses::default();
     let mut statements = statements.iter().peekable();
     for token in all.iter().filter(|token| token.span.start as usize >= begin) {
         while statements.next_if(|span| span.end <= token.span.start).is_some() {}
         let inside = statements.peek().is_some_and(|span| span.start <= token.span.start);
-        let joint = depth == 0
-            && (matches!(token.kind, TokenKind::Punct(b';' | b':'))
-                || JOINTS.iter().any(|word| token.is_word(text, word)));
+        let joint = parentheses.outside(*token)
+            && (matches!(token.kind, TokenKind::Punct(b';' | b':')) || token.is_any(text, JOINTS));
         if inside || joint {
-            found.push(between(text, &open));
+            found.extend(text_of(text, &open));
             open.clear();
-            depth = 0;
-            continue;
+            parentheses = Parentheses::default();
+        } else {
+            open.push(*token);
         }
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        open.push(*token);
     }
-    found.push(between(text, &open));
-    found.retain(|condition| !condition.is_empty());
+    found.extend(text_of(text, &open));
     found
 }
 

@@ -3,18 +3,16 @@
 use std::collections::HashSet;
 
 use super::change::{Change, Verb, change, needs_session};
-use super::name::Name;
+use super::syntax::Name;
 use crate::ddl::ast::{Body, Class, Kind, Scope};
-use crate::sql::{self, Dialect, TokenKind, tokens, unquote};
+use crate::sql::{self, Dialect, tokens};
 
 /// The procedure that `CALL name(..)` names.
 pub fn called(sql: &str, dialect: Dialect) -> Option<Name> {
     let tokens = tokens(sql, dialect);
-    let named = tokens.get(1..)?.iter().take_while(|token| token.kind != TokenKind::Punct(b'('));
-    let names: Vec<String> = named
-        .filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted))
-        .map(|token| unquote(token.text(sql), token.kind, dialect).into_owned())
-        .collect();
+    let named = tokens.get(1..)?.iter().take_while(|token| !token.is_punct(b'('));
+    let names: Vec<String> =
+        named.filter(|token| token.is_name()).map(|token| token.unquoted(sql, dialect).into_owned()).collect();
     match names.as_slice() {
         [name] => Some((None, name.clone())),
         [database, name] => Some((Some(database.clone()), name.clone())),
@@ -26,7 +24,7 @@ pub fn called(sql: &str, dialect: Dialect) -> Option<Name> {
 /// change rows: definitions, prepared texts, transactions, settings and other calls.
 pub fn changes(create: &str, dialect: Dialect) -> Option<Change> {
     /// What stored programs are made of besides SQL.
-    const OWN: [&str; 8] = ["DECLARE", "OPEN", "FETCH", "CLOSE", "LEAVE", "ITERATE", "SIGNAL", "RESIGNAL"];
+    const OWN: &[&str] = &["DECLARE", "OPEN", "FETCH", "CLOSE", "LEAVE", "ITERATE", "SIGNAL", "RESIGNAL"];
     let statements = sql::body(create, dialect);
     let mut locals = HashSet::new();
     let mut all = Change {
@@ -43,10 +41,10 @@ pub fn changes(create: &str, dialect: Dialect) -> Option<Change> {
         let words = tokens(statement, dialect);
         let first = words.first()?;
         if first.is_word(statement, "DECLARE") {
-            let names = words.iter().filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted));
-            locals.extend(names.map(|token| unquote(token.text(statement), token.kind, dialect).to_lowercase()));
+            let names = words.iter().filter(|token| token.is_name());
+            locals.extend(names.map(|token| token.unquoted(statement, dialect).to_lowercase()));
         }
-        if OWN.iter().any(|word| first.is_word(statement, word)) {
+        if first.is_any(statement, OWN) {
             continue;
         }
         let tree = crate::ddl::parse(statement, dialect);

@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    self, Assignment, AssignmentTarget, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
-    JoinConstraint, JoinOperator, ObjectName, OnInsert, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
-    SetExpr, Statement, TableFactor, TableObject, TableWithJoins, Visit, Visitor,
+    self, Assignment, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
+    JoinOperator, ObjectName, OnInsert, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement,
+    TableFactor, TableObject, TableWithJoins, Visit, Visitor,
 };
-use sqlparser::dialect::MySqlDialect;
-use sqlparser::parser::Parser;
 
 use super::Verb;
 use super::plain::{Form, plain, words};
+use super::syntax::{self, factors, parse, targets};
 use crate::sql::{Dialect, TableName};
 
 /// The columns of tables, all names in lower case.
@@ -180,10 +179,7 @@ pub(super) fn used(sql: &str, reading: &Reading<'_>, around: &Around) -> Uses {
     let (form, text) = plain(sql, reading.dialect);
     let parsed = match form {
         Form::Nothing => return Uses::default(),
-        Form::Query | Form::Counted => {
-            let parser = Parser::new(&MySqlDialect {}).with_recursion_limit(200).try_with_sql(&text);
-            parser.ok().and_then(|mut parser| parser.parse_statements().ok())
-        }
+        Form::Query | Form::Counted => parse(&text),
         Form::Unread => None,
     };
     let Some(statements) = parsed else { return unread(sql, reading, around) };
@@ -288,10 +284,9 @@ impl<'a> Resolver<'a> {
     }
 
     fn table(&self, name: &ObjectName) -> TableName {
-        let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident()).map(folded);
-        let last = parts.next().unwrap_or_default();
-        let database = parts.next().or_else(|| self.reading.database.map(str::to_lowercase)).unwrap_or_default();
-        TableName::new(database, last)
+        let (database, table) = syntax::name(name);
+        let database = database.as_deref().or(self.reading.database).unwrap_or_default();
+        TableName::new(database.to_lowercase(), table.to_lowercase())
     }
 
     fn sources(&self, tables: &[TableWithJoins]) -> Vec<Source> {
@@ -299,8 +294,7 @@ impl<'a> Resolver<'a> {
     }
 
     fn joined(&self, table: &TableWithJoins) -> Vec<Source> {
-        let all = std::iter::once(&table.relation).chain(table.joins.iter().map(|join| &join.relation));
-        all.flat_map(|factor| self.source(factor)).collect()
+        factors(table).flat_map(|factor| self.source(factor)).collect()
     }
 
     fn source(&self, factor: &TableFactor) -> Vec<Source> {
@@ -336,13 +330,9 @@ impl<'a> Resolver<'a> {
             return Of::Made(named, Vec::new());
         }
         let Some(select) = first_select(&query.body) else { return Of::Made(Vec::new(), Vec::new()) };
-        let mut named = Vec::new();
         let mut through = Vec::new();
         for item in &select.projection {
             match item {
-                SelectItem::ExprWithAlias { alias, .. } => named.push(folded(alias)),
-                SelectItem::UnnamedExpr(Expr::Identifier(name)) => named.push(folded(name)),
-                SelectItem::UnnamedExpr(Expr::CompoundIdentifier(names)) => named.extend(names.last().map(folded)),
                 SelectItem::Wildcard(_) => through.extend(self.sources(&select.from)),
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
                     let of = self.table(name).table;
@@ -351,7 +341,7 @@ impl<'a> Resolver<'a> {
                 _ => {}
             }
         }
-        Of::Made(named, through)
+        Of::Made(select.projection.iter().filter_map(result_name).collect(), through)
     }
 
     fn look(&self, source: &Source, column: &str) -> Hit {
@@ -448,9 +438,8 @@ impl<'a> Resolver<'a> {
         for table in tables {
             for (number, join) in table.joins.iter().enumerate() {
                 let Some(JoinConstraint::Using(columns)) = constraint(&join.join_operator) else { continue };
-                let before =
-                    std::iter::once(&table.relation).chain(table.joins[..number].iter().map(|join| &join.relation));
-                let before: Vec<Source> = before.flat_map(|factor| self.source(factor)).collect();
+                let before: Vec<Source> =
+                    factors(table).take(number + 1).flat_map(|factor| self.source(factor)).collect();
                 let columns: Vec<String> = columns.iter().map(|name| self.table(name).table).collect();
                 for column in columns {
                     let sides = [before.clone(), self.source(&join.relation)];
@@ -486,16 +475,9 @@ impl<'a> Resolver<'a> {
     }
 
     fn assigned(&mut self, assignments: &[Assignment]) {
-        for assignment in assignments {
-            let targets = match &assignment.target {
-                AssignmentTarget::ColumnName(column) => std::slice::from_ref(column),
-                AssignmentTarget::Tuple(columns) => columns.as_slice(),
-            };
-            for target in targets {
-                let names: Vec<Ident> = target.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-                let tables = self.column(&names);
-                self.uses.written.extend(tables.into_iter().map(|table| (table, Verb::Update)));
-            }
+        for target in assignments.iter().flat_map(targets) {
+            let tables = self.column(&idents(target));
+            self.uses.written.extend(tables.into_iter().map(|table| (table, Verb::Update)));
         }
     }
 
@@ -689,12 +671,7 @@ impl Visitor for Resolver<'_> {
         match expr {
             Expr::Identifier(name) => _ = self.column(std::slice::from_ref(name)),
             Expr::CompoundIdentifier(names) => _ = self.column(names),
-            Expr::MatchAgainst { columns, .. } => {
-                for column in columns {
-                    let names: Vec<Ident> = column.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-                    self.column(&names);
-                }
-            }
+            Expr::MatchAgainst { columns, .. } => columns.iter().for_each(|column| _ = self.column(&idents(column))),
             Expr::Function(function) => self.called(function),
             Expr::Exists { .. } => self.next = Some(Stars::Ignored),
             Expr::InSubquery { .. } | Expr::Subquery(_) => self.next = Some(Stars::Counted),
@@ -707,17 +684,19 @@ impl Visitor for Resolver<'_> {
 /// The columns that a query gives; `None` when its tables decide on them, or it cannot be read.
 pub(super) fn results(sql: &str, dialect: Dialect) -> Option<BTreeSet<String>> {
     let (_, text) = plain(sql, dialect);
-    let parser = Parser::new(&MySqlDialect {}).with_recursion_limit(200).try_with_sql(&text);
-    let statements = parser.ok()?.parse_statements().ok()?;
+    let statements = parse(&text)?;
     let [Statement::Query(query)] = statements.as_slice() else { return None };
-    let items = first_select(&query.body)?.projection.iter();
-    let names = items.map(|item| match item {
+    first_select(&query.body)?.projection.iter().map(result_name).collect()
+}
+
+/// The name of the column that an item of SELECT gives, where it has one.
+fn result_name(item: &SelectItem) -> Option<String> {
+    match item {
         SelectItem::ExprWithAlias { alias, .. } => Some(folded(alias)),
         SelectItem::UnnamedExpr(Expr::Identifier(name)) => Some(folded(name)),
         SelectItem::UnnamedExpr(Expr::CompoundIdentifier(names)) => names.last().map(folded),
         _ => None,
-    });
-    names.collect()
+    }
 }
 
 fn first_select(body: &SetExpr) -> Option<&Select> {
@@ -742,6 +721,10 @@ fn constraint(join: &JoinOperator) -> Option<&JoinConstraint> {
         | J::StraightJoin(how) => Some(how),
         _ => None,
     }
+}
+
+fn idents(name: &ObjectName) -> Vec<Ident> {
+    name.0.iter().filter_map(|part| part.as_ident().cloned()).collect()
 }
 
 fn folded(name: &Ident) -> String {

@@ -7,6 +7,23 @@
 //! All rests on knowing where a statement may begin: there IF opens a block, anywhere else it is a function, a part of
 //! IF EXISTS or what END names.
 
+/// The words between the parameters of a procedure and its body.
+pub(super) const CHARACTERISTICS: &[&str] = &[
+    "COMMENT",
+    "CONTAINS",
+    "DATA",
+    "DEFINER",
+    "DETERMINISTIC",
+    "INVOKER",
+    "LANGUAGE",
+    "MODIFIES",
+    "NO",
+    "NOT",
+    "READS",
+    "SECURITY",
+    "SQL",
+];
+
 /// What is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Block {
@@ -252,11 +269,7 @@ impl Blocks {
         match (program, word) {
             (Program::Procedure | Program::Function, b"AS" | b"IS") => self.declarations(),
             (Program::Function, b"RETURNS" | b"RETURN") => self.head = Head::Returns,
-            (
-                Program::Procedure,
-                b"COMMENT" | b"LANGUAGE" | b"SQL" | b"NOT" | b"DETERMINISTIC" | b"CONTAINS" | b"NO" | b"READS"
-                | b"MODIFIES" | b"DATA" | b"SECURITY" | b"DEFINER" | b"INVOKER",
-            ) => {}
+            (Program::Procedure, _) if CHARACTERISTICS.iter().any(|known| known.as_bytes() == word) => {}
             (Program::Procedure, _) => self.begins_body(word),
             (Program::Trigger, b"ROW") | (Program::Event, b"DO") => self.body(),
             _ => {}

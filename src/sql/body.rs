@@ -1,7 +1,7 @@
 //! The statements that a stored program or a block runs.
 
 use super::blocks::Blocks;
-use super::lexer::{Token, TokenKind};
+use super::lexer::TokenKind;
 use super::{Dialect, Span, tokens};
 
 /// Words that open or close a part of a block, and begin no statement of their own.
@@ -17,7 +17,7 @@ pub fn body(text: &str, dialect: Dialect) -> Vec<Span> {
     // `:=` looks like the end of a label up to its second character.
     let mut held = None;
     for token in tokens(text, dialect) {
-        if token.kind == TokenKind::Punct(b';') {
+        if token.is_punct(b';') {
             found.extend(open.take());
             if blocks.is_open() {
                 blocks.semicolon();
@@ -30,26 +30,22 @@ pub fn body(text: &str, dialect: Dialect) -> Vec<Span> {
             TokenKind::Punct(byte) => blocks.other(Some(byte)),
             _ => blocks.other(None),
         }
-        if token.kind == TokenKind::Punct(b'=') && held.is_some() {
+        if token.is_punct(b'=') && held.is_some() {
             open = held.take();
         }
         held = None;
         let begins = blocks.is_in_body() && (starts || !in_body) && !blocks.starts() && blocks.depth() == depth;
-        if begins && is_statement(token, text) {
+        if begins && token.kind == TokenKind::Word && !token.is_any(text, PARTS) {
             open = Some(token.span);
         } else if blocks.is_in_body() && blocks.starts() {
             // After a label, a condition or the opening of a block.
-            held = open.take().filter(|_| token.kind == TokenKind::Punct(b':'));
+            held = open.take().filter(|_| token.is_punct(b':'));
         } else if let Some(open) = &mut open {
             open.end = token.span.end;
         }
     }
     found.extend(open);
     found
-}
-
-fn is_statement(token: Token, text: &str) -> bool {
-    token.kind == TokenKind::Word && !PARTS.iter().any(|word| token.is_word(text, word))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What client programs act on: DELIMITER, `source`, backslash commands.
 
 use super::lexer::{Token, TokenKind};
-use super::{ClientCommand, Dialect, Statement, unquote};
+use super::{ClientCommand, Dialect, Statement, comma_separated};
 
 /// A command that was read.
 pub(super) struct Client {
@@ -61,14 +61,11 @@ pub(super) fn read(text: &str) -> Option<Client> {
         Some(Client { length, command, delimiter: None })
     };
     if word.starts_with('\\') {
-        let name = word;
-        return refuse(
-            name,
-            format!(
-                "`{name}` is a command of a client program (mariadb or psql), not SQL; this tool does not run client \
-                 commands. Remove the line, or replace it with SQL."
-            ),
+        let refusal = format!(
+            "`{word}` is a command of a client program (mariadb or psql), not SQL; this tool does not run client \
+             commands. Remove the line, or replace it with SQL."
         );
+        return refuse(word, refusal);
     }
     if word.eq_ignore_ascii_case("delimiter") {
         let mut argument = line[word.len()..].trim();
@@ -93,13 +90,11 @@ pub(super) fn read(text: &str) -> Option<Client> {
         return Some(Client { length, command, delimiter: Some(delimiter.to_owned()) });
     }
     let name = COMMANDS.iter().find(|name| name.eq_ignore_ascii_case(word))?;
-    refuse(
-        name,
-        format!(
-            "`{name}` is a command of the mariadb client, not SQL; this tool does not run client commands. Remove the \
-             line, or replace it with SQL."
-        ),
-    )
+    let refusal = format!(
+        "`{name}` is a command of the mariadb client, not SQL; this tool does not run client commands. Remove the \
+         line, or replace it with SQL."
+    );
+    refuse(name, refusal)
 }
 
 /// Whether a text has a comment whose content only the node runs that gets the text (10.11.19); the other nodes skip it.
@@ -115,52 +110,35 @@ pub(crate) const UNSAFE_CHARSETS: &[&str] = &["big5", "cp932", "gb18030", "gbk",
 pub(crate) fn dialect_after_set(statement: &Statement<'_>, initial: Dialect) -> Dialect {
     let text = statement.text;
     let tokens = statement.tokens();
-    let is = |token: Option<&Token>, words: &[&str]| {
-        token.is_some_and(|token| words.iter().any(|word| token.is_word(text, word)))
-    };
-    let mut rest = tokens.get(1..).unwrap_or_default();
+    let rest = tokens.get(1..).unwrap_or_default();
     // SET STATEMENT .. FOR changes nothing for the statements after it.
-    if is(rest.first(), &["STATEMENT"]) {
+    if rest.first().is_some_and(|first| first.is_word(text, "STATEMENT")) {
         return statement.dialect;
     }
     let mut dialect = statement.dialect;
     // GLOBAL and SESSION hold on over commas (11.8.6: SET GLOBAL a = 1, sql_mode = '..' leaves the session alone).
     let mut global = false;
-    while !rest.is_empty() {
-        let (mut assignment, after) = rest.split_at(comma(rest));
-        rest = after.get(1..).unwrap_or_default();
-        if is(assignment.first(), &["GLOBAL", "SESSION", "LOCAL"]) {
-            global = is(assignment.first(), &["GLOBAL"]);
-            assignment = &assignment[1..];
+    for mut assignment in comma_separated(rest) {
+        if let [scope, rest @ ..] = assignment
+            && scope.is_any(text, &["GLOBAL", "SESSION", "LOCAL"])
+        {
+            global = scope.is_word(text, "GLOBAL");
+            assignment = rest;
         }
         let Some((name, mut value)) = assignment.split_first() else { continue };
-        let name = unquote(name.text(text), name.kind, dialect).to_ascii_lowercase();
+        let name = name.unquoted(text, dialect).to_ascii_lowercase();
         let meant = match name.strip_prefix("@@") {
             Some(name) => matches!(name, "sql_mode" | "session.sql_mode" | "local.sql_mode"),
             None => name == "sql_mode" && !global,
         };
-        if value.first().is_some_and(|token| token.kind == TokenKind::Punct(b':')) {
+        if value.first().is_some_and(|token| token.is_punct(b':')) {
             value = &value[1..];
         }
-        if meant && value.first().is_some_and(|token| token.kind == TokenKind::Punct(b'=')) {
+        if meant && value.first().is_some_and(|token| token.is_punct(b'=')) {
             dialect = assigned(&value[1..], text, dialect, initial);
         }
     }
     dialect
-}
-
-/// Where the first comma outside of parentheses stands, or the end.
-fn comma(tokens: &[Token]) -> usize {
-    let mut depth = 0_usize;
-    let found = tokens.iter().position(|token| {
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        depth == 0 && token.kind == TokenKind::Punct(b',')
-    });
-    found.unwrap_or(tokens.len())
 }
 
 /// The dialect that a value of `sql_mode` stands for.
@@ -168,7 +146,7 @@ fn assigned(value: &[Token], text: &str, dialect: Dialect, initial: Dialect) -> 
     if let [one] = value
         && matches!(one.kind, TokenKind::String | TokenKind::Word)
     {
-        let written = unquote(one.text(text), one.kind, dialect);
+        let written = one.unquoted(text, dialect);
         return if written.eq_ignore_ascii_case("default") { initial } else { dialect.with_sql_mode(&written) };
     }
     if let [one] = value
@@ -203,7 +181,7 @@ fn assigned(value: &[Token], text: &str, dialect: Dialect, initial: Dialect) -> 
             TokenKind::Punct(b')') => drop(open.pop()),
             TokenKind::Punct(b',') => open.last_mut().into_iter().for_each(|(_, commas)| *commas += 1),
             TokenKind::String => {
-                let named = dialect.with_sql_mode(&unquote(token.text(text), token.kind, dialect));
+                let named = dialect.with_sql_mode(&token.unquoted(text, dialect));
                 let set = open.last() != Some(&(true, 1));
                 for (of, named) in [
                     (&mut result.ansi_quotes, named.ansi_quotes),

@@ -55,6 +55,27 @@ impl Token {
             && self.kind == TokenKind::Word
             && written().is_some_and(|written| written.eq_ignore_ascii_case(word.as_bytes()))
     }
+
+    /// Whether it is one of these keywords.
+    #[inline]
+    pub(crate) fn is_any(self, source: &str, words: &[&str]) -> bool {
+        words.iter().any(|word| self.is_word(source, word))
+    }
+
+    /// Whether it is this character, outside of quotes.
+    pub(crate) fn is_punct(self, byte: u8) -> bool {
+        self.kind == TokenKind::Punct(byte)
+    }
+
+    /// Whether it is a word or a quoted identifier.
+    pub(crate) fn is_name(self) -> bool {
+        matches!(self.kind, TokenKind::Word | TokenKind::Quoted)
+    }
+
+    /// Its text without quotes and escapes, see [`unquote`].
+    pub(crate) fn unquoted(self, source: &str, dialect: Dialect) -> Cow<'_, str> {
+        unquote(self.text(source), self.kind, dialect)
+    }
 }
 
 /// Reads tokens one by one, comments included, white space left out. Never fails: an unclosed quote or comment
@@ -94,6 +115,11 @@ impl<'a> Lexer<'a> {
         let bytes = text.as_bytes();
         let bytes = &bytes[..bytes.len().min(u32::MAX as usize)];
         Self { bytes, at: 0, dialect, in_executable_comment: false, after_dot: false, identifier_end: None }
+    }
+
+    /// The tokens that the server's parser sees, read only as far as they are asked for.
+    pub(crate) fn significant(self) -> impl Iterator<Item = Token> + Clone {
+        self.filter(|token| token.kind.is_significant())
     }
 
     /// Whether an executable comment that this version runs is open here.
@@ -326,7 +352,7 @@ impl Iterator for Lexer<'_> {
 /// The tokens that the server's parser sees.
 pub fn tokens(text: &str, dialect: Dialect) -> Vec<Token> {
     let mut tokens = Vec::with_capacity(text.len() / 8 + 32);
-    tokens.extend(Lexer::new(text, dialect).filter(|token| token.kind.is_significant()));
+    tokens.extend(Lexer::new(text, dialect).significant());
     tokens
 }
 

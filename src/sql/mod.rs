@@ -19,6 +19,7 @@ mod span;
 mod split;
 mod statement;
 mod table_name;
+mod token_list;
 mod version;
 
 pub use body::body;
@@ -35,7 +36,9 @@ pub use secret::first_words;
 pub(crate) use secret::{may_hold_secret, starred, without_secrets};
 pub use source::Source;
 pub use span::Span;
+pub(crate) use span::spliced;
 pub use split::{Content, Piece, Pieces, Script, split};
 pub use statement::{ClientCommand, Statement};
 pub use table_name::TableName;
+pub(crate) use token_list::{Parentheses, comma_separated, find_outside, text_of};
 pub use version::ServerVersion;

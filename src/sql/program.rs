@@ -1,6 +1,7 @@
 //! What a stored program or a block does, step by step.
 
-use super::{Dialect, Span, Token, TokenKind, tokens, unquote};
+use super::blocks::CHARACTERISTICS;
+use super::{Dialect, Span, Token, TokenKind, tokens};
 
 /// One step. Texts are places in the program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,15 +66,11 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn is(&self, word: &str) -> bool {
-        self.is_at(0, word)
-    }
-
-    fn is_at(&self, ahead: usize, word: &str) -> bool {
-        self.tokens.get(self.at + ahead).is_some_and(|token| token.is_word(self.text, word))
+        self.tokens.get(self.at).is_some_and(|token| token.is_word(self.text, word))
     }
 
     fn punct(&self, ahead: usize, byte: u8) -> bool {
-        self.tokens.get(self.at + ahead).is_some_and(|token| token.kind == TokenKind::Punct(byte))
+        self.tokens.get(self.at + ahead).is_some_and(|token| token.is_punct(byte))
     }
 
     /// Steps over the word, if it is next.
@@ -93,27 +90,11 @@ impl Reader<'_> {
     }
 
     fn name(&self, token: Token) -> String {
-        unquote(token.text(self.text), token.kind, self.dialect).to_lowercase()
+        token.unquoted(self.text, self.dialect).to_lowercase()
     }
 
     /// The parameters of CREATE PROCEDURE, and everything before its body.
     fn head(&mut self) -> Result<Vec<String>, Span> {
-        /// What a procedure may say of itself.
-        const WORDS: &[&str] = &[
-            "COMMENT",
-            "CONTAINS",
-            "DATA",
-            "DEFINER",
-            "DETERMINISTIC",
-            "INVOKER",
-            "LANGUAGE",
-            "MODIFIES",
-            "NO",
-            "NOT",
-            "READS",
-            "SECURITY",
-            "SQL",
-        ];
         while !self.punct(0, b'(') {
             if self.at >= self.tokens.len() || self.is("FUNCTION") {
                 return Err(self.here());
@@ -138,9 +119,11 @@ impl Reader<'_> {
             }
             self.at += 1;
         }
-        while self.tokens.get(self.at).is_some_and(|token| {
-            token.kind == TokenKind::String || WORDS.iter().any(|word| token.is_word(self.text, word))
-        }) {
+        while self
+            .tokens
+            .get(self.at)
+            .is_some_and(|token| token.kind == TokenKind::String || token.is_any(self.text, CHARACTERISTICS))
+        {
             self.at += 1;
         }
         Ok(parameters)

@@ -77,20 +77,13 @@ pub fn first_words(text: &str) -> String {
 
 /// Lines of a file, of the same length, with stars in the place of what may be a secret.
 pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
-    match clauses_tell(lines).then(|| quoted_secret(lines)).flatten() {
-        Some(place) => {
-            let hidden: String = lines[place.clone()]
-                .chars()
-                .map(
-                    |char| {
-                        if matches!(char, '\n' | '\'' | '"') { char.to_string() } else { "*".repeat(char.len_utf8()) }
-                    },
-                )
-                .collect();
-            Cow::Owned(format!("{}{hidden}{}", &lines[..place.start], &lines[place.end..]))
-        }
-        None => Cow::Borrowed(lines),
-    }
+    let Some(place) = clauses_tell(lines).then(|| quoted_secret(lines)).flatten() else { return Cow::Borrowed(lines) };
+    let hide = |char: char| match char {
+        '\n' | '\'' | '"' => char.to_string(),
+        _ => "*".repeat(char.len_utf8()),
+    };
+    let hidden: String = lines[place.clone()].chars().map(hide).collect();
+    Cow::Owned(format!("{}{hidden}{}", &lines[..place.start], &lines[place.end..]))
 }
 
 /// From the first quote after a sensitive keyword to the last one.
@@ -113,20 +106,20 @@ fn is_about_a_table(sql: &str) -> bool {
     let tokens = read(sql);
     let words = |token: &&Token| token.kind == TokenKind::Word;
     let mut head = tokens.iter().take(8).take_while(words);
-    let begins = head.next().is_some_and(|first| TABLES.iter().any(|word| first.is_word(sql, word)));
-    begins && head.any(|token| token.is_word(sql, "TABLE") || token.is_word(sql, "INDEX"))
+    let begins = head.next().is_some_and(|first| first.is_any(sql, TABLES));
+    begins && head.any(|token| token.is_any(sql, &["TABLE", "INDEX"]))
 }
 
 /// Whether a password is given to somebody; the options of a table do it as well: CONNECTION of FEDERATED and CONNECT,
 /// COMMENT of SPIDER.
 fn clauses_tell(sql: &str) -> bool {
     let tokens = read(sql);
-    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.kind == TokenKind::Punct(byte));
+    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     let text = |at: usize| tokens.get(at).is_some_and(|token| token.kind == TokenKind::String);
     tokens.iter().enumerate().any(|(at, token)| match token.kind {
         TokenKind::Word if token.is_word(sql, "CONNECTION") => is(at + 1, b'=') || text(at + 1),
         TokenKind::Word if token.is_word(sql, "IDENTIFIED") => true,
-        TokenKind::Word if TELLING.iter().any(|word| token.is_word(sql, word)) => {
+        TokenKind::Word if token.is_any(sql, TELLING) => {
             is(at + 1, b'=') || text(at + 1) || (is(at + 1, b'(') && text(at + 2))
         }
         TokenKind::String => {

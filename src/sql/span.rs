@@ -35,3 +35,14 @@ impl Span {
         Self { start: self.start, end: if last.end > self.start { last.end } else { self.end } }
     }
 }
+
+/// The text with other texts in the places of these ranges of bytes, which are in order and do not overlap.
+pub(crate) fn spliced(text: &str, edits: impl IntoIterator<Item = (Range<usize>, impl AsRef<str>)>) -> String {
+    let (mut result, mut from) = (String::with_capacity(text.len()), 0);
+    for (range, new) in edits {
+        result.push_str(&text[from..range.start]);
+        result.push_str(new.as_ref());
+        from = range.end;
+    }
+    result + &text[from..]
+}

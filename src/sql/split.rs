@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Dialect;
 use super::blocks::Blocks;
 use super::client::{self, Client};
-use super::lexer::{Lexer, Token, TokenKind, unquote};
+use super::lexer::{Lexer, Token, TokenKind};
 use super::position::{LineIndex, Position};
 use super::statement::{ClientCommand, Statement};
 
@@ -163,7 +163,7 @@ impl<'a> Pieces<'a> {
         while let Some(token) = lexer.next() {
             let span = token.span.range();
             if semicolon {
-                if token.kind == TokenKind::Punct(b';') {
+                if token.is_punct(b';') {
                     if blocks.is_open() {
                         blocks.semicolon();
                     } else if !lexer.in_executable_comment() {
@@ -219,7 +219,7 @@ impl<'a> Pieces<'a> {
     fn follow(&mut self, statement: &Statement<'a>, first: Token) {
         if first.is_word(statement.text, "USE") {
             if let Some(name) = statement.tokens().get(1) {
-                self.database = Some(unquote(name.text(statement.text), name.kind, self.dialect).into());
+                self.database = Some(name.unquoted(statement.text, self.dialect).into());
             }
         } else if first.is_word(statement.text, "SET") {
             self.dialect = client::dialect_after_set(statement, self.initial);
@@ -231,9 +231,8 @@ impl<'a> Pieces<'a> {
         let mut lexer = Lexer::new(text, self.dialect);
         loop {
             let start = lexer.skip_space();
-            match lexer.next() {
-                Some(token) if token.kind == TokenKind::Comment => {}
-                _ => return start,
+            if lexer.next().is_none_or(|token| token.kind != TokenKind::Comment) {
+                return start;
             }
         }
     }
