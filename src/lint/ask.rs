@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use super::clauses::renames_column;
 use super::cost::{Before, alone, judged};
-use crate::ddl::ServerProfile;
 use crate::ddl::ast::{Clause, ObjectName, Operation, Statement};
-use crate::ddl::model::{Applied, Table, same_name};
+use crate::ddl::model::{Applied, Table};
 use crate::plan::facts::TableName;
 use crate::plan::{DataCheck, Parent, Rows, data_checks};
 
@@ -52,7 +52,6 @@ pub(super) fn ask(
     clause: Option<&Clause>,
     sql: &str,
     before: Before<'_>,
-    profile: &ServerProfile,
 ) -> Option<Question> {
     if statement.operations().len() > MOST {
         return Some(Question { sql: None, late: false, widens: false });
@@ -61,10 +60,9 @@ pub(super) fn ask(
     let one = clause.and_then(|clause| alone(statement, clause));
     let asked = one.as_ref().unwrap_or(statement);
     // What else changes matters to a new key; to a column's new definition it does not.
-    let redefines =
-        |clause: &Clause| matches!(clause.operation, Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. });
-    let played = if clause.is_some_and(redefines) { asked } else { statement };
-    let applied = judged(played, sql, before, profile).map(|judged| judged.applied).unwrap_or_default();
+    let redefines = clause.is_some_and(|clause| clause.operation.redefined().is_some());
+    let played = if redefines { asked } else { statement };
+    let applied = judged(played, sql, before).map(|judged| judged.applied).unwrap_or_default();
     let database = before.table.and_then(|table| table.database.as_deref());
     let checks = |applied: &Applied, today: Option<&Arc<Table>>| {
         let rows = |name: &ObjectName, table| {
@@ -81,7 +79,7 @@ pub(super) fn ask(
     // that columns have today.
     let unknown = before.table.is_none().then(|| {
         // A column's new definition is held against the old one.
-        if !clause.is_some_and(redefines) && !statement.operations().into_iter().any(names_column) {
+        if !redefines && !statement.operations().into_iter().any(names_column) {
             return checks(&Applied::default(), None);
         }
         let [before, after] = [&applied.before, &applied.after].map(|table| table.as_ref().map(without_keys));
@@ -95,15 +93,6 @@ pub(super) fn ask(
 /// Whether a column has another name before the statement, or is not there.
 fn names_column(operation: &Operation) -> bool {
     matches!(operation, Operation::AddColumn { .. }) || renames_column(operation)
-}
-
-/// Whether it gives a column another name.
-pub(super) fn renames_column(operation: &Operation) -> bool {
-    match operation {
-        Operation::RenameColumn { .. } => true,
-        Operation::ChangeColumn { old, column, .. } => !same_name(&old.value, &column.name.value),
-        _ => false,
-    }
 }
 
 fn without_keys(table: &Arc<Table>) -> Arc<Table> {

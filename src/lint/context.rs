@@ -10,6 +10,9 @@ use crate::sql::{Dialect, ServerVersion};
 /// The version that files are read for when none is given: a long-term release in the middle of those in use.
 const USUAL: ServerVersion = ServerVersion::new(10, 11, 19);
 
+/// The oldest series that is still maintained: what it has, everybody has.
+pub(super) const OLDEST: ServerVersion = ServerVersion::new(10, 6, 0);
+
 /// What is known besides the files.
 #[derive(Debug, Default)]
 pub struct Context {

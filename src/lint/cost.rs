@@ -10,8 +10,11 @@ use std::sync::Arc;
 
 use foldhash::HashSet;
 
+use super::clauses::{definition_text, drops_primary_key};
 use super::earlier::Earlier;
-use crate::ddl::ast::{AlterTable, Body, Clause, ColumnPosition, Ident, KeyType, Operation, Statement};
+use crate::ddl::ast::{
+    AlterTable, Body, Clause, ColumnDef, ColumnKey, ColumnPosition, Ident, KeyDef, KeyType, Operation, Statement,
+};
 use crate::ddl::model::{Applied, Catalog, Settings, Table};
 use crate::ddl::{self, Algorithm, Judgement, Moves, Reason, ServerProfile};
 use crate::plan::Job;
@@ -65,13 +68,14 @@ impl Cheaper {
     }
 }
 
-/// What is known of a statement's table before it.
+/// What is known before a statement: of its table, and of the server.
 #[derive(Clone, Copy)]
 pub(super) struct Before<'a> {
     /// All of it.
     pub(super) table: Option<&'a Arc<Table>>,
     /// Single columns, where the table is not known.
     pub(super) columns: &'a Earlier,
+    pub(super) profile: &'a ServerProfile,
 }
 
 /// A statement on its table, or on the kindest one.
@@ -81,7 +85,7 @@ pub(super) struct Judged {
 }
 
 /// `None` where there is no table to work on, or the statement does not fit it.
-pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>, profile: &ServerProfile) -> Option<Judged> {
+pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>) -> Option<Judged> {
     let operations = statement.operations();
     let opaque = operations.iter().any(|operation| matches!(operation, Operation::Opaque));
     if opaque || matches!(statement.body, Body::Opaque) {
@@ -90,67 +94,45 @@ pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>, profi
     // An unknown table may have any partitions.
     if before.table.is_none() && operations.iter().any(|operation| matches!(operation, Operation::Partition(_))) {
         let applied = Applied::default();
-        let judgement = ddl::judge(statement, sql, &applied, profile);
+        let judgement = ddl::judge(statement, sql, &applied, before.profile);
         return Some(Judged { applied, judgement });
     }
     let database = before.table.and_then(|table| table.database.clone());
     let mut catalog = match before.table {
-        Some(table) => Catalog::of(Arc::clone(table), profile.settings.clone()),
-        None => kindest(statement, sql, before.columns, &profile.settings)?,
+        Some(table) => Catalog::of(Arc::clone(table), before.profile.settings.clone()),
+        None => kindest(statement, sql, before.columns, &before.profile.settings)?,
     };
     let applied = catalog.apply(statement, sql, database.as_deref());
     // A statement that fits no table, or is not understood, is not accused.
     if applied.before.as_ref().is_none_or(|table| table.incomplete) || !applied.problems.is_empty() {
         return None;
     }
-    let judgement = ddl::judge(statement, sql, &applied, profile);
+    let judgement = ddl::judge(statement, sql, &applied, before.profile);
     Some(Judged { applied, judgement })
 }
 
-/// The table before and after a statement, or the kindest one.
-pub(super) fn tables(
-    statement: &Statement,
-    sql: &str,
-    before: Before<'_>,
-    profile: &ServerProfile,
-) -> Option<(Arc<Table>, Arc<Table>)> {
-    let applied = judged(statement, sql, before, profile)?.applied;
-    applied.before.zip(applied.after)
-}
-
 /// Judges a statement on its table, or on the kindest one. `None` where there is no table to work on.
-pub(super) fn cost(statement: &Statement, sql: &str, before: Before<'_>, profile: &ServerProfile) -> Option<Cost> {
-    let Judged { applied, judgement } = judged(statement, sql, before, profile)?;
+pub(super) fn cost(statement: &Statement, sql: &str, before: Before<'_>) -> Option<Cost> {
+    let Judged { applied, judgement } = judged(statement, sql, before)?;
     let job = Job::of(statement, &applied, &judgement);
     let known = before.table.is_some() && judgement.certain;
     let refused = judgement.refused().is_some();
-    Some(Cost {
-        algorithm: judgement.algorithm?,
-        moves: judgement.moves,
-        reasons: judgement.reasons,
-        known,
-        refused,
-        job,
-    })
+    let Judgement { algorithm, moves, reasons, .. } = judgement;
+    Some(Cost { algorithm: algorithm?, moves, reasons, known, refused, job })
 }
 
 /// The statements that are together cheaper than this one.
-pub(super) fn cheaper(
-    statement: &Statement,
-    sql: &str,
-    before: Before<'_>,
-    profile: &ServerProfile,
-) -> Option<Cheaper> {
-    let Judged { applied, judgement } = judged(statement, sql, before, profile)?;
+pub(super) fn cheaper(statement: &Statement, sql: &str, before: Before<'_>) -> Option<Cheaper> {
+    let Judged { applied, judgement } = judged(statement, sql, before)?;
     if let Some(free) = free(statement).filter(|_| judgement.refused().is_some()) {
-        return cheaper(&free, sql, before, profile);
+        return cheaper(&free, sql, before);
     }
     let known = before.table.is_some();
-    if let Some((sql, judgement)) = ddl::append_members(statement, sql, &applied, &judgement, profile) {
-        let appended = ddl::parse(&sql, profile.settings.dialect);
+    if let Some((sql, judgement)) = ddl::append_members(statement, sql, &applied, &judgement, before.profile) {
+        let appended = ddl::parse(&sql, before.profile.settings.dialect);
         return Some(Cheaper { statements: vec![guarded(&appended, &sql, judgement.algorithm)], known });
     }
-    let parts = ddl::split(statement, sql, &applied, &judgement, profile);
+    let parts = ddl::split(statement, sql, &applied, &judgement, before.profile);
     let statements = parts.iter().map(|part| guarded(&part.statement, &part.sql, part.judgement.algorithm)).collect();
     (!parts.is_empty()).then_some(Cheaper { statements, known })
 }
@@ -183,17 +165,6 @@ pub(super) fn guard(alter: &AlterTable, algorithm: Algorithm) -> Option<(usize, 
     let append = alter.append.filter(|_| alter.algorithm.is_none())?;
     let separator = if append.comma { "," } else { "" };
     Some((append.at as usize, format!("{separator} ALGORITHM={}", algorithm.keyword())))
-}
-
-/// The same for one clause of ALTER TABLE, as if it stood alone.
-pub(super) fn clause_cost(
-    statement: &Statement,
-    clause: &Clause,
-    sql: &str,
-    before: Before<'_>,
-    profile: &ServerProfile,
-) -> Option<Cost> {
-    cost(&alone(statement, clause)?, sql, before, profile)
 }
 
 /// ALTER TABLE with one clause only.
@@ -242,7 +213,7 @@ fn kindest(statement: &Statement, sql: &str, earlier: &Earlier, settings: &Setti
         Body::AlterTable(alter) => {
             alter.operations().for_each(|operation| guess.operation(operation));
             alter.operations().for_each(|operation| guess.neighbour(operation));
-            guess.primary |= alter.operations().any(|operation| matches!(operation, Operation::DropPrimaryKey { .. }));
+            guess.primary |= alter.operations().any(drops_primary_key);
         }
         Body::CreateIndex(create) => guess.key_columns(&create.key),
         Body::DropIndex(drop) => guess.key(&drop.name),
@@ -296,7 +267,7 @@ impl<'a> Guess<'a> {
         }
     }
 
-    fn key_columns(&mut self, key: &'a crate::ddl::ast::KeyDef) {
+    fn key_columns(&mut self, key: &'a KeyDef) {
         for part in &key.parts {
             let definition = match (key.key_type, part.prefix) {
                 (KeyType::Fulltext, _) => "TEXT".to_owned(),
@@ -314,7 +285,7 @@ impl<'a> Guess<'a> {
     fn operation(&mut self, operation: &'a Operation) {
         match operation {
             Operation::AddColumn { column, .. } => {
-                self.primary &= column.key != Some(crate::ddl::ast::ColumnKey::Primary);
+                self.primary &= column.key != Some(ColumnKey::Primary);
                 let reads = [
                     column.generated.as_ref().map(|generated| &generated.expr),
                     column.check.as_ref().map(|check| &check.expr),
@@ -377,14 +348,13 @@ impl<'a> Guess<'a> {
     }
 
     /// A column that is already what the statement makes of it, unless the files before say what it is.
-    fn same(&mut self, name: &'a Ident, column: &'a crate::ddl::ast::ColumnDef) {
+    fn same(&mut self, name: &'a Ident, column: &'a ColumnDef) {
         if let Some(definition) = self.earlier.get(&name.value.to_lowercase()) {
             self.column(name, definition);
             return;
         }
-        let from = column.data_type.span.start.min(column.span.end);
-        let definition = crate::sql::Span::new(from, column.span.end).of(self.sql);
-        self.primary &= column.key != Some(crate::ddl::ast::ColumnKey::Primary) && !column.auto_increment;
+        let definition = definition_text(column, self.sql);
+        self.primary &= column.key != Some(ColumnKey::Primary) && !column.auto_increment;
         let key = if column.auto_increment && column.key.is_none() { " PRIMARY KEY" } else { "" };
         self.column(name, &format!("{definition}{key}"));
     }

@@ -3,6 +3,7 @@
 
 use foldhash::{HashMap, HashSet};
 
+use super::clauses::may_give_key;
 use super::tables::Moment;
 use crate::ddl::ast::{
     Body, ColumnDef, ColumnKey, DefaultValue, KeyType, Kind, ObjectName, Operation, Statement, TypeName,
@@ -123,9 +124,6 @@ impl Deeds {
                     self.note(Deed::GivesKey, &alter.table.name.value, moment);
                 }
                 for operation in alter.operations() {
-                    if matches!(operation, Operation::DropPrimaryKey { .. }) {
-                        self.note(Deed::DropsPrimaryKey, &alter.table.name.value, moment);
-                    }
                     self.clause(&alter.table, operation, moment);
                 }
             }
@@ -156,6 +154,7 @@ impl Deeds {
             {
                 self.note(Deed::FillsNulls, &column(table, &changed.name.value), moment);
             }
+            Operation::DropPrimaryKey { .. } => self.note(Deed::DropsPrimaryKey, &table.name.value, moment),
             Operation::AddKey(key) if key.key_type == KeyType::Primary => {
                 self.note(Deed::AddsPrimaryKey, &table.name.value, moment);
                 for part in &key.parts {
@@ -203,16 +202,4 @@ fn holds_nulls(column: &ColumnDef) -> bool {
         && !column.auto_increment
         && column.generated.is_none()
         && matches!(column.default, None | Some(DefaultValue::Null))
-}
-
-/// Whether a clause may give the table a key that identifies its rows.
-pub(super) fn may_give_key(operation: &Operation) -> bool {
-    match operation {
-        Operation::AddKey(key) => matches!(key.key_type, KeyType::Primary | KeyType::Unique),
-        Operation::AddColumn { column, .. }
-        | Operation::ModifyColumn { column, .. }
-        | Operation::ChangeColumn { column, .. } => column.key.is_some(),
-        Operation::Opaque => true,
-        _ => false,
-    }
 }

@@ -3,7 +3,7 @@
 use super::tokens::{by_commas, by_words, closing, find_word};
 use super::unit::{Dml, Unit, Verb};
 use crate::ddl::ast::{Body, Ident, Kind, ObjectName};
-use crate::sql::{Lexer, Token, TokenKind, unquote};
+use crate::sql::{Lexer, Token, TokenKind};
 
 /// How many rows of its tables a statement changes, as far as its text shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,14 +35,14 @@ impl Unit<'_> {
         if self.ast.kind != Kind::Dml {
             return None;
         }
-        let mut tokens = Lexer::new(self.sql, self.dialect).filter(|token| token.kind.is_significant());
+        let mut tokens = Lexer::new(self.sql, self.dialect).significant();
         let first = tokens.next()?;
         let (_, verb) = VERBS.iter().find(|(word, _)| first.is_word(self.sql, word))?;
-        let mut rest = tokens.skip_while(|token| MODIFIERS.iter().any(|word| token.is_word(self.sql, word)));
+        let mut rest = tokens.skip_while(|token| token.is_any(self.sql, MODIFIERS));
         let mut name = self.ident(rest.next()?)?;
         let mut database = None;
         let mut next = rest.next();
-        if next.is_some_and(|token| token.kind == TokenKind::Punct(b'.')) {
+        if next.is_some_and(|token| token.is_punct(b'.')) {
             database = Some(std::mem::replace(&mut name, self.ident(rest.next()?)?));
             next = rest.next();
         }
@@ -64,9 +64,7 @@ impl Unit<'_> {
 
     /// The name that a token is, without its quotes.
     pub fn ident(&self, token: Token) -> Option<Ident> {
-        let named = matches!(token.kind, TokenKind::Word | TokenKind::Quoted);
-        let value = unquote(token.text(self.sql), token.kind, self.dialect).into_owned();
-        named.then_some(Ident { value, span: token.span })
+        token.is_name().then(|| Ident { value: token.unquoted(self.sql, self.dialect).into_owned(), span: token.span })
     }
 
     /// How many rows the statement changes, and the tables that decide it. `None` where it names each row, or reads none.
@@ -89,7 +87,7 @@ impl Unit<'_> {
                 let from = find_word(query, text, &["FROM"]);
                 let (list, rest) = (&query[..from], query.get(from + 1..)?);
                 let one_row = find_word(rest, text, &["GROUP"]) == rest.len()
-                    && list.iter().any(|token| AGGREGATES.iter().any(|word| token.is_word(text, word)));
+                    && list.iter().any(|token| token.is_any(text, AGGREGATES));
                 if one_row {
                     return None;
                 }
@@ -137,7 +135,7 @@ impl Unit<'_> {
     pub(super) fn lists_rows(&self, dml: &Dml) -> bool {
         let text = self.sql;
         // VALUES may be a megabyte.
-        let first_row = dml.next.is_some_and(|next| next.is_word(text, "VALUES") || next.is_word(text, "SET"));
+        let first_row = dml.next.is_some_and(|next| next.is_any(text, &["VALUES", "SET"]));
         let mut before_values = Lexer::new(text, self.dialect).take_while(|token| !token.is_word(text, "VALUES"));
         first_row || !before_values.any(|token| token.is_word(text, "SELECT"))
     }
@@ -174,7 +172,7 @@ impl Unit<'_> {
     pub(crate) fn assigned(&self) -> Option<Vec<String>> {
         let set = self.assignments()?;
         let name = |part: &[Token]| {
-            let equal = part.iter().position(|token| token.kind == TokenKind::Punct(b'='))?;
+            let equal = part.iter().position(|token| token.is_punct(b'='))?;
             Some(self.ident(*part.get(equal.checked_sub(1)?)?)?.value.to_lowercase())
         };
         by_commas(set, self.sql).map(name).collect()
@@ -196,10 +194,9 @@ impl Unit<'_> {
     /// `a = 1` or `t.a = 'x'`.
     fn literal(&self, part: &[Token]) -> Option<(Ident, String)> {
         let (before, [name, equal, value]) = part.split_last_chunk()?;
-        let is = |token: &Token, byte: u8| token.kind == TokenKind::Punct(byte);
-        let plain = is(equal, b'=') && before.last().is_none_or(|token| is(token, b'.'));
+        let plain = equal.is_punct(b'=') && before.last().is_none_or(|token| token.is_punct(b'.'));
         let written = matches!(value.kind, TokenKind::String | TokenKind::Number);
-        let value = || unquote(value.text(self.sql), value.kind, self.dialect).into_owned();
+        let value = || value.unquoted(self.sql, self.dialect).into_owned();
         Some((self.ident(*name).filter(|_| plain && written)?, value()))
     }
 
@@ -244,16 +241,16 @@ impl Unit<'_> {
         if part.is_empty() {
             return Reach::All;
         }
-        if part.first().is_some_and(|token| token.kind == TokenKind::Punct(b'(')) && closing(part) + 1 == part.len() {
+        if part.first().is_some_and(|token| token.is_punct(b'(')) && closing(part) + 1 == part.len() {
             return self.narrowed(&part[1..part.len() - 1], context);
         }
         let is = |word: &str| part.iter().any(|token| token.is_word(text, word));
-        let sign = |byte: u8| part.iter().position(|token| token.kind == TokenKind::Punct(byte));
+        let sign = |byte: u8| part.iter().position(|token| token.is_punct(byte));
         let is_value =
             |token: &Token| matches!(token.kind, TokenKind::String | TokenKind::Number | TokenKind::Variable);
         if let [table @ .., name, is, null] = part
             && table.len() <= 2
-            && table.last().is_none_or(|token| token.kind == TokenKind::Punct(b'.'))
+            && table.last().is_none_or(|token| token.is_punct(b'.'))
             && is.is_word(text, "IS")
             && null.is_word(text, "NULL")
             && self.ident(*name).is_some_and(|name| (context.holds)(&name, None))
@@ -297,10 +294,10 @@ impl Unit<'_> {
             by_commas(tokens, text).flat_map(|part| by_words(part, text, &["JOIN", "STRAIGHT_JOIN", "FROM", "USING"]));
         parts
             .filter_map(|part| {
-                let mut names = part.iter().skip_while(|token| MODIFIERS.iter().any(|word| token.is_word(text, word)));
+                let mut names = part.iter().skip_while(|token| token.is_any(text, MODIFIERS));
                 let name = self.ident(*names.next()?)?;
                 match (names.next(), names.next()) {
-                    (Some(dot), Some(table)) if dot.kind == TokenKind::Punct(b'.') => {
+                    (Some(dot), Some(table)) if dot.is_punct(b'.') => {
                         Some(ObjectName { database: Some(name), name: self.ident(*table)? })
                     }
                     _ => Some(ObjectName { database: None, name }),
@@ -348,7 +345,7 @@ impl Dml {
             && hints_at_a_version(unit.sql)
             && unit.tokens().iter().any(|token| {
                 matches!(token.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::String) && {
-                    let text = unquote(token.text(unit.sql), token.kind, unit.dialect);
+                    let text = token.unquoted(unit.sql, unit.dialect);
                     // A column that is called `version` may hold the version of anything.
                     let column = || token.kind != TokenKind::String && is_version(&text.to_lowercase());
                     // `WHERE name = 'roundcube-version'`

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 
+use super::clauses::{definition_text, is_plain, names_charset};
 use super::inner::By;
-use crate::ddl::ast::{AlterTable, Body, ColumnDef, ObjectName, Operation, Statement};
-use crate::sql::Span;
+use crate::ddl::ast::{AlterTable, Body, ObjectName, Operation, Statement};
 
 /// What a statement changes was like this before it: definitions without the name, by names in lower case.
 pub(super) type Earlier = HashMap<String, Arc<str>>;
@@ -22,14 +22,6 @@ struct Written {
     charset: bool,
 }
 
-impl Written {
-    fn read(column: &ColumnDef, text: &str) -> Self {
-        let from = column.data_type.span.start.min(column.span.end);
-        let definition = Span::new(from, column.span.end).of(text).into();
-        Self { definition, charset: names_charset(column) }
-    }
-}
-
 impl Columns {
     /// Follows a statement, and returns the old state of the columns that it redefines. What is known after it depends on
     /// how it comes to run; `None` where its text is not what the server gets.
@@ -41,21 +33,20 @@ impl Columns {
         by: Option<By>,
     ) -> Earlier {
         match &statement.body {
-            Body::AlterTable(alter) => self.alter(alter, text, database, by),
+            Body::AlterTable(alter) => return self.alter(alter, text, database, by),
             Body::RenameTable { renames, .. } => {
                 for rename in renames {
                     self.rename(&place(&rename.from, database), place(&rename.to, database));
                 }
-                Earlier::default()
             }
             Body::Drop(drop) => {
                 for name in &drop.names {
                     self.0.remove(&place(name, database));
                 }
-                Earlier::default()
             }
-            _ => Earlier::default(),
+            _ => {}
         }
+        Earlier::default()
     }
 
     fn rename(&mut self, from: &str, to: String) {
@@ -98,7 +89,8 @@ impl Columns {
             // The condition around an ADD COLUMN asks whether the column is there, as IF NOT EXISTS does. That around a MODIFY may
             // ask anything.
             if by == Some(By::Itself) || by.is_some() && old.is_none() && !columns.contains_key(&name) {
-                columns.insert(name, Written::read(column, text));
+                let definition = definition_text(column, text).into();
+                columns.insert(name, Written { definition, charset: names_charset(column) });
             }
         }
         let renamed = alter.operations().find_map(|operation| match operation {
@@ -115,19 +107,4 @@ impl Columns {
 /// The name under which what files say of a table is kept.
 pub(super) fn place(table: &ObjectName, database: Option<&str>) -> String {
     table.qualified(database).to_lowercase()
-}
-
-/// Whether the definition names a character set. Else the column has the table's.
-pub(super) fn names_charset(column: &ColumnDef) -> bool {
-    let data_type = &column.data_type;
-    data_type.charset.is_some() || data_type.collation.is_some() || data_type.binary
-}
-
-/// Its definition needs nothing else of the table.
-fn is_plain(column: &ColumnDef) -> bool {
-    column.key.is_none()
-        && column.references.is_none()
-        && column.check.is_none()
-        && column.generated.is_none()
-        && !column.auto_increment
 }

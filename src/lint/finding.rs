@@ -96,7 +96,7 @@ pub struct Elsewhere {
 }
 
 /// One rule's word on one place of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Finding {
     /// The rule's id.
     pub rule: &'static str,
@@ -147,30 +147,7 @@ pub struct Finding {
 impl Finding {
     /// What the rule of that id says.
     pub(super) fn new(rule: &'static str, severity: Severity, span: Range<usize>, message: String) -> Self {
-        Self {
-            rule,
-            severity,
-            subject: span.clone(),
-            span,
-            message,
-            help: None,
-            asks: Vec::new(),
-            instead: None,
-            fix: None,
-            about: None,
-            tells: None,
-            beside: Vec::new(),
-            column: None,
-            table: None,
-            depends: false,
-            waits: None,
-            foreign: None,
-            also: Vec::new(),
-            elsewhere: Vec::new(),
-            note: false,
-            back: false,
-            quiet: false,
-        }
+        Self { rule, severity, subject: span.clone(), span, message, ..Self::default() }
     }
 
     /// Whether it matters still when other migrations have come after its own: notes are for whoever writes the file, and no migration is

@@ -25,19 +25,11 @@ pub(crate) fn fingerprints(file: &LintedFile) -> Vec<String> {
                 hash.update(file.text.get(place.span.clone()).unwrap_or_default().as_bytes());
                 hash.update([0]);
             }
-            let mut print = hex(&hash.finalize()[..16]);
+            let half = hash.finalize()[..16].iter().fold(0, |number, byte| number << 8 | u128::from(*byte));
+            let print = format!("{half:032x}");
             let nth = seen.entry(print.clone()).or_insert(0);
             *nth += 1;
-            if *nth > 1 {
-                print = format!("{print}-{nth}");
-            }
-            print
+            if *nth > 1 { format!("{print}-{nth}") } else { print }
         })
         .collect()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digit = |nibble: u8| char::from(DIGITS[usize::from(nibble & 15)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect()
 }

@@ -2,6 +2,7 @@
 
 use super::{Context, Edit, Finding, History, Settings, look};
 use crate::migration::Migration;
+use crate::sql::spliced;
 
 /// What became of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub(crate) fn fix_in(
         if edits.is_empty() {
             return (fixed.edits > 0).then_some(fixed);
         }
-        let next = apply(&fixed.text, &edits);
+        let next = spliced(&fixed.text, edits.iter().map(|edit| (edit.range.clone(), &edit.text)));
         if !reads_alike(&fixed.text, &next, context) {
             return None;
         }
@@ -59,18 +60,6 @@ fn disjoint(findings: &[Finding]) -> Vec<&Edit> {
         free
     });
     edits
-}
-
-fn apply(text: &str, edits: &[&Edit]) -> String {
-    let mut out = String::with_capacity(text.len() + 64);
-    let mut from = 0;
-    for edit in edits {
-        out.push_str(&text[from..edit.range.start]);
-        out.push_str(&edit.text);
-        from = edit.range.end;
-    }
-    out.push_str(&text[from..]);
-    out
 }
 
 /// Whether both texts are the same statements as far as their kinds and objects go, and none is less understood. One ALTER

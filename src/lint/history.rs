@@ -17,6 +17,7 @@ use crate::ddl::ast::{Body, Class, KeyType, Kind, ObjectName, Operation, Stateme
 use crate::ddl::model::{Applied, Catalog, Lookup, Table};
 use crate::ddl::{ServerProfile, broken_keys};
 use crate::migration::Direction;
+use crate::sql::spliced;
 
 /// What the files of one history have made so far.
 #[derive(Clone, Debug)]
@@ -249,11 +250,8 @@ impl History {
             return None;
         }
         let upper = statement.text.to_ascii_uppercase();
-        let places: Vec<usize> = upper.match_indices(WORD).map(|(at, _)| at).collect();
-        let mut text = statement.text.to_owned();
-        for at in places.into_iter().rev() {
-            text.replace_range(at..at + WORD.len(), "AUTO_INCREMENT");
-        }
+        let text =
+            spliced(statement.text, upper.match_indices(WORD).map(|(at, _)| (at..at + WORD.len(), "AUTO_INCREMENT")));
         let ast = crate::ddl::parse(&text, statement.dialect);
         let applied = self.catalog.run(&ast, &text, statement.database.as_deref(), profile);
         applied.problems.is_empty().then_some(applied)
@@ -361,11 +359,7 @@ fn is_about_keys(ast: &Statement) -> bool {
 /// Whether a statement changes a column that the table does not have.
 fn changes_a_stranger(ast: &Statement, table: Option<&Table>) -> bool {
     let lacks = |name: &str| table.is_some_and(|table| table.column(name).is_none());
-    ast.operations().into_iter().any(|operation| match operation {
-        Operation::ModifyColumn { column, .. } => lacks(&column.name.value),
-        Operation::ChangeColumn { old, .. } => lacks(&old.value),
-        _ => false,
-    })
+    ast.operations().into_iter().filter_map(Operation::redefined).any(|(old, _)| lacks(&old.value))
 }
 
 /// What a server has against a statement whatever its tables are.

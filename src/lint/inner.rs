@@ -12,7 +12,7 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashSet};
 
 use super::tokens::{by_commas, closing, find_word};
-use crate::sql::{Dialect, Lexer, Span, Statement, Token, TokenKind, body, tokens, unquote};
+use crate::sql::{Dialect, Lexer, Span, Statement, Token, TokenKind, body, tokens};
 
 /// So many values are followed of one expression, so many statements of one file, and so many calls within calls: a hostile
 /// text must not cost time.
@@ -88,20 +88,16 @@ pub(super) fn with_inner<'a>(statements: impl Iterator<Item = Statement<'a>>, te
 fn runs_others(statement: &Statement<'_>) -> bool {
     let text = statement.text;
     first_word(text, statement.dialect)
-        .is_some_and(|first| is_any(first, text, &["CALL", "EXECUTE"]) || is_block(first, text))
+        .is_some_and(|first| first.is_any(text, &["CALL", "EXECUTE"]) || is_block(first, text))
 }
 
 fn first_word(text: &str, dialect: Dialect) -> Option<Token> {
-    Lexer::new(text, dialect).find(|token| token.kind.is_significant())
-}
-
-fn is_any(token: Token, text: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| token.is_word(text, word))
+    Lexer::new(text, dialect).significant().next()
 }
 
 /// BEGIN NOT ATOMIC, and what stands without it. BEGIN alone begins a transaction, which has no body.
 fn is_block(first: Token, text: &str) -> bool {
-    is_any(first, text, &["BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"])
+    first.is_any(text, &["BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"])
 }
 
 /// Whether a text begins as statements do that change tables, rows, or how they replicate.
@@ -110,8 +106,8 @@ fn changes(text: &str, dialect: Dialect) -> bool {
         "ALTER", "CREATE", "DELETE", "DROP", "FLUSH", "INSERT", "LOAD", "OPTIMIZE", "RENAME", "REPLACE", "SET",
         "TRUNCATE", "UPDATE",
     ];
-    let mut tokens = Lexer::new(text, dialect).filter(|token| token.kind.is_significant());
-    tokens.next().is_some_and(|first| is_any(first, text, WORDS))
+    let mut tokens = Lexer::new(text, dialect).significant();
+    tokens.next().is_some_and(|first| first.is_any(text, WORDS))
         // A variable of the user's own changes nothing.
         && !tokens.next().is_some_and(|next| next.kind == TokenKind::Variable && !next.text(text).starts_with("@@"))
 }
@@ -197,7 +193,7 @@ impl<'a> Follower<'a> {
             self.run_body(source, &body(text, source.dialect), locals, depth);
             return;
         }
-        if !is_any(first, text, &["SET", "SELECT", "DECLARE", "PREPARE", "EXECUTE", "CALL", "CREATE"]) {
+        if !first.is_any(text, &["SET", "SELECT", "DECLARE", "PREPARE", "EXECUTE", "CALL", "CREATE"]) {
             return;
         }
         let tokens = tokens(text, source.dialect);
@@ -264,11 +260,11 @@ impl<'a> Follower<'a> {
         let text = source.text;
         let head = &tokens[..tokens.len().min(16)];
         let Some(kind) = head.iter().position(|token| token.is_word(text, "PROCEDURE")) else { return };
-        let open = tokens[kind..].iter().position(|token| token.kind == TokenKind::Punct(b'('));
+        let open = tokens[kind..].iter().position(|token| token.is_punct(b'('));
         let Some(open) = open.map(|open| kind + open) else { return };
         let parameters = &tokens[open + 1..open + closing(&tokens[open..]).max(1)];
         let parameter = |part: &[Token]| {
-            let name = part.iter().find(|token| !is_any(**token, text, &["IN", "OUT", "INOUT"]));
+            let name = part.iter().find(|token| !token.is_any(text, &["IN", "OUT", "INOUT"]));
             name.map(|token| source.name(*token)).unwrap_or_default()
         };
         let parameters = by_commas(parameters, text).map(parameter).collect();
@@ -278,7 +274,7 @@ impl<'a> Follower<'a> {
     }
 
     fn call(&mut self, source: &Source<'a>, rest: &[Token], locals: &Names<'a>, depth: usize) {
-        let open = rest.iter().position(|token| token.kind == TokenKind::Punct(b'(')).unwrap_or(rest.len());
+        let open = rest.iter().position(|token| token.is_punct(b'(')).unwrap_or(rest.len());
         let Some(name) = open.checked_sub(1).and_then(|at| rest.get(at)) else { return };
         let Some(procedure) = self.procedures.get(&source.name(*name)).cloned() else { return };
         let arguments = rest.get(open..).unwrap_or_default();
@@ -305,10 +301,9 @@ impl<'a> Follower<'a> {
 
     /// `@a = value`, `a := value`
     fn assign(&mut self, source: &Source<'a>, part: &[Token], locals: &mut Names<'a>) {
-        let is = |token: &Token, byte: u8| token.kind == TokenKind::Punct(byte);
         let (name, value) = match part {
-            [name, colon, equal, value @ ..] if is(colon, b':') && is(equal, b'=') => (name, value),
-            [name, equal, value @ ..] if is(equal, b'=') => (name, value),
+            [name, colon, equal, value @ ..] if colon.is_punct(b':') && equal.is_punct(b'=') => (name, value),
+            [name, equal, value @ ..] if equal.is_punct(b'=') => (name, value),
             _ => return,
         };
         let values = self.values(source, value, locals, 0);
@@ -332,7 +327,7 @@ impl<'a> Follower<'a> {
         let names = &names[..find_word(names, text, &["FROM", "WHERE", "LIMIT"])];
         let mut names = by_commas(names, text);
         for part in by_commas(list, text) {
-            if part.get(1).is_some_and(|token| token.kind == TokenKind::Punct(b':')) {
+            if part.get(1).is_some_and(|token| token.is_punct(b':')) {
                 self.assign(source, part, locals);
             } else if let Some([name]) = names.next() {
                 let values = self.values(source, part, locals, 0);
@@ -355,7 +350,7 @@ impl<'a> Follower<'a> {
         if depth > DEEPEST {
             return unknown();
         }
-        if first.kind == TokenKind::Punct(b'(') && closing(tokens) + 1 == tokens.len() {
+        if first.is_punct(b'(') && closing(tokens) + 1 == tokens.len() {
             return of(&tokens[1..tokens.len() - 1]);
         }
         if first.is_word(text, "SELECT") {
@@ -377,19 +372,12 @@ impl<'a> Follower<'a> {
         // _utf8mb4'..' is a text as well.
         let texts = if first.text(text).starts_with('_') { &tokens[1..] } else { tokens };
         if !texts.is_empty() && texts.iter().all(|token| token.kind == TokenKind::String) {
-            let parts = texts.iter().map(|token| unquote(token.text(text), token.kind, source.dialect));
+            let parts = texts.iter().map(|token| token.unquoted(text, source.dialect));
             let meant: String = parts.collect();
             let inner = Span::new(texts[0].span.start + 1, last.span.end.saturating_sub(1));
-            if inner.of(text) == meant {
-                return vec![Value {
-                    text: meant,
-                    here: Some(inner.of(text)),
-                    place: source.place(inner),
-                    written: true,
-                    call: None,
-                }];
-            }
-            return value(meant, true);
+            let here = Some(inner.of(text)).filter(|written| *written == meant);
+            let place = if here.is_some() { source.place(inner) } else { place };
+            return vec![Value { text: meant, here, place, written: true, call: None }];
         }
         match tokens {
             [one] if one.kind == TokenKind::Variable => {
@@ -399,7 +387,7 @@ impl<'a> Follower<'a> {
             [one] => locals.get(&source.name(*one)).cloned().unwrap_or_else(unknown),
             [name, arguments @ ..] if closing(arguments) + 1 == arguments.len() && arguments.len() > 1 => {
                 let arguments = &arguments[1..arguments.len() - 1];
-                let is = |words: &[&str]| is_any(*name, text, words);
+                let is = |words: &[&str]| name.is_any(text, words);
                 if is(&["IF", "IFNULL", "COALESCE", "NVL"]) {
                     let results = by_commas(arguments, text).skip(usize::from(is(&["IF"])));
                     return results.flat_map(of).take(MOST_VALUES).collect();

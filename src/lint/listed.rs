@@ -5,7 +5,7 @@ use foldhash::HashSet;
 use super::inner::Runs;
 use super::unit::{Unit, Verb};
 use crate::ddl::ast::{Kind, Statement};
-use crate::sql::{Lexer, TokenKind, unquote};
+use crate::sql::Lexer;
 
 /// Tables by where their rows come from, in lower case.
 #[derive(Clone, Debug, Default)]
@@ -45,8 +45,8 @@ pub(super) fn names(statements: &[(Statement, Runs<'_>)]) -> HashSet<String> {
     let changes = statements.iter().filter(|(ast, _)| ast.kind == Kind::Dml);
     let names = changes.flat_map(|(_, Runs { text, dialect, .. })| {
         let tokens = Lexer::new(text, *dialect).take_while(|token| !token.is_word(text, "VALUES"));
-        let names = tokens.filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted));
-        names.map(|name| unquote(name.text(text), name.kind, *dialect).to_lowercase())
+        let names = tokens.filter(|token| token.is_name());
+        names.map(|name| name.unquoted(text, *dialect).to_lowercase())
     });
     names.collect()
 }

@@ -5,6 +5,7 @@
 
 mod across;
 mod ask;
+mod clauses;
 mod condition;
 mod context;
 mod cost;
@@ -207,11 +208,14 @@ fn obey_ignores(script: &Script<'_>, settings: &Settings, findings: &mut Vec<Fin
         })
         .collect();
     let ignored = drop_ignored(script, &ignores, &targets, findings);
-    let mut about_ignores = Vec::new();
+    let mut report = |rule: &Rule, ignore: &Ignore, message: String| {
+        let Some(severity) = settings.severity(rule.id, script.path, rule.severity) else { return };
+        let help = Some("-- schema: ignore[rule] reason".to_owned());
+        findings.push(Finding { help, ..Finding::new(rule.id, severity, ignore.span.clone(), message) });
+    };
     for (ignore, target) in ignores.iter().zip(targets) {
         if ignore.reason.is_empty() || ignore.rules.is_empty() {
-            let message = "The comment has no reason, so it is ignored.";
-            about_ignores.push(about(&rules::IGNORE_WITHOUT_REASON, ignore, message.to_owned()));
+            report(&rules::IGNORE_WITHOUT_REASON, ignore, "The comment has no reason, so it is ignored.".to_owned());
             continue;
         }
         for rule in &ignore.rules {
@@ -224,18 +228,10 @@ fn obey_ignores(script: &Script<'_>, settings: &Settings, findings: &mut Vec<Fin
                 Some(_) => continue,
             };
             if settings.severity(rule, script.path, Severity::Error).is_some() {
-                about_ignores.push(about(&rules::UNUSED_IGNORE, ignore, message));
+                report(&rules::UNUSED_IGNORE, ignore, message);
             }
         }
     }
-    about_ignores.retain_mut(|finding| match settings.severity(finding.rule, script.path, finding.severity) {
-        Some(severity) => {
-            finding.severity = severity;
-            true
-        }
-        None => false,
-    });
-    findings.append(&mut about_ignores);
 }
 
 /// Drops what is to be ignored, and says which comments were right: the statement that each is about, and the rule.
@@ -266,11 +262,6 @@ fn drop_ignored<'i>(
         !is_wanted(finding.rule)
     });
     found
-}
-
-fn about(rule: &Rule, ignore: &Ignore, message: String) -> Finding {
-    let help = Some("-- schema: ignore[rule] reason".to_owned());
-    Finding { help, ..Finding::new(rule.id, rule.severity, ignore.span.clone(), message) }
 }
 
 /// The comments of a file that speak to the linter.

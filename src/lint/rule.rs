@@ -58,6 +58,27 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// A rule for ways up that needs nothing but the file. [`Self::page`] and [`Self::check`] complete it.
+    pub(super) const fn new(id: &'static str, group: Group, severity: Severity) -> Self {
+        Self { id, group, severity, on_the_way_down: false, needs_context: false, page: "", check: None }
+    }
+
+    pub(super) const fn on_the_way_down(self) -> Self {
+        Self { on_the_way_down: true, ..self }
+    }
+
+    pub(super) const fn needs_context(self) -> Self {
+        Self { needs_context: true, ..self }
+    }
+
+    pub(super) const fn page(self, page: &'static str) -> Self {
+        Self { page, ..self }
+    }
+
+    pub(super) const fn check(self, check: fn(&Script<'_>, &mut Sink)) -> Self {
+        Self { check: Some(check), ..self }
+    }
+
     /// Whether it had what it needs to speak about a file. Silence means nothing otherwise.
     pub(super) fn could_know(&self, context: &Context) -> bool {
         !self.needs_context || (context.schema.is_some() && context.version.is_some() && context.stats.is_some())

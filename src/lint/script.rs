@@ -8,11 +8,11 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashSet};
 
 use super::ask::{Question, ask};
+use super::clauses::{adds_column, adds_primary_key, drops_primary_key, names_charset};
 use super::context::Context;
-use super::cost::{Cheaper, Cost, cheaper, clause_cost, cost};
+use super::cost::{Cheaper, Cost, cost};
 use super::deeds::{Deed, Deeds, column};
 use super::dml::names_a_version;
-use super::earlier::names_charset;
 use super::finding::Edit;
 use super::history::{Course, Followed, History};
 use super::inner::{By, Runs, Texts, with_inner};
@@ -227,6 +227,11 @@ impl<'a> Script<'a> {
         self.deeds.after(deed, &name.value, unit.moment)
     }
 
+    /// Whether a statement after this one makes a table or a view of that name.
+    pub(super) fn is_made_again(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
+        [Deed::MakesTable, Deed::MakesView].into_iter().any(|deed| self.done_after(unit, deed, &table.name))
+    }
+
     /// Whether a statement before this one does that to the column.
     pub(crate) fn column_before(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
         self.deeds.before(deed, &column(table, name), unit.moment)
@@ -254,10 +259,7 @@ impl<'a> Script<'a> {
 
     /// ALTER TABLE statements of tables that hold rows already.
     pub fn alters(&self) -> impl Iterator<Item = (&Unit<'a>, &AlterTable)> {
-        self.units.iter().filter_map(|unit| match &unit.ast.body {
-            Body::AlterTable(alter) if !unit.of_new_table => Some((unit, &**alter)),
-            _ => None,
-        })
+        self.units.iter().filter(|unit| !unit.of_new_table).filter_map(|unit| Some((unit, unit.alter()?)))
     }
 
     /// The data that a statement destroys, without that of tables which the file has made itself, and where it says so.
@@ -274,11 +276,6 @@ impl<'a> Script<'a> {
             .collect()
     }
 
-    /// The definition of the table that a statement is about, as it is before it.
-    pub fn definition<'u>(&self, unit: &'u Unit<'_>) -> Option<&'u Table> {
-        unit.before.as_deref()
-    }
-
     /// What a statement costs on a table that holds rows; `None` where the notion does not apply.
     pub fn cost<'u>(&self, unit: &'u Unit<'_>) -> Option<&'u Cost> {
         let cost = unit.cost.get_or_init(|| {
@@ -292,14 +289,9 @@ impl<'a> Script<'a> {
             if !works || self.is_empty(unit, table) || !unit.refusals.is_empty() {
                 return None;
             }
-            cost(&unit.ast, unit.sql, unit.known(), &unit.profile)
+            cost(&unit.ast, unit.sql, unit.known())
         });
         cost.as_ref()
-    }
-
-    /// The same for one clause, as if it stood alone.
-    pub(crate) fn clause_cost(&self, unit: &Unit<'_>, clause: &Clause) -> Option<Cost> {
-        clause_cost(&unit.ast, clause, unit.sql, unit.known(), &unit.profile)
     }
 
     /// Whether the statement's table is known to be so small that even rewriting all of it is no stall. One that says what has
@@ -319,7 +311,7 @@ impl<'a> Script<'a> {
     /// Whether the statement only drops a primary key, and a later one of the file makes another: that one says what both cost.
     pub(crate) fn makes_way_for_a_key(&self, unit: &Unit<'_>) -> bool {
         let Body::AlterTable(alter) = &unit.ast.body else { return false };
-        alter.operations().all(|operation| matches!(operation, Operation::DropPrimaryKey { .. }))
+        alter.operations().all(drops_primary_key)
             // Where a unique key takes its place, this statement is the expensive one.
             && unit.after.as_ref().is_none_or(|table| table.clustered_key().is_none())
             && self.done_after(unit, Deed::AddsPrimaryKey, &alter.table.name)
@@ -334,28 +326,31 @@ impl<'a> Script<'a> {
         Wait::of(&cost.job, self.size(unit))
     }
 
+    /// A sentence about why writes wait for the statement, then how long, with a space before each. Empty where they do not wait.
+    pub(super) fn wait_text(&self, unit: &Unit<'_>, why: &str) -> String {
+        self.wait(unit).map_or(String::new(), |wait| format!(" {why} {wait}"))
+    }
+
     /// Which rows make the statement, or one clause of it, fail for that reason; `None` where none can.
     pub fn ask(&self, unit: &Unit<'_>, clause: Option<&Clause>, code: &str) -> Option<Question> {
         // NULLs are no duplicates, need no parent, and satisfy a condition on them alone.
         let table = unit.ast.objects.first()?;
-        let null = |name: &&Ident| self.holds_nulls(unit, table, name);
+        let null = |name: &Ident| self.holds_nulls(unit, table, name);
         let allows_all =
-            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&&part.column));
-        let harmless = match (clause.map(|clause| &clause.operation), &unit.ast.body) {
+            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&part.column));
+        let harmless = match clause.map(|clause| &clause.operation) {
             // In a primary key each NULL becomes 0.
-            (Some(Operation::AddKey(key)), _) if key.key_type == KeyType::Primary => false,
-            (Some(Operation::AddKey(key)), _) => allows_all(key),
-            (Some(Operation::AddForeignKey(key)), _) => key.columns.iter().any(|name| null(&name)),
-            (Some(Operation::AddCheck(check)), _) => {
-                !check.expr.facts.columns.is_empty() && check.expr.facts.columns.iter().all(|name| null(&name))
+            Some(operation) if adds_primary_key(operation) => false,
+            Some(Operation::AddForeignKey(key)) => key.columns.iter().any(null),
+            Some(Operation::AddCheck(check)) => {
+                !check.expr.facts.columns.is_empty() && check.expr.facts.columns.iter().all(null)
             }
-            (None, Body::CreateIndex(create)) => allows_all(&create.key),
-            _ => false,
+            _ => added_key(clause, &unit.ast.body).is_some_and(allows_all),
         };
         if harmless || self.is_empty(unit, table) {
             return None;
         }
-        let mut question = ask(code, &unit.ast, clause, unit.sql, unit.known(), &unit.profile)?;
+        let mut question = ask(code, &unit.ast, clause, unit.sql, unit.known())?;
         let (columns, parent) = asked(clause, &unit.ast.body);
         let changed = self.changed(unit, table, &columns);
         let makes = |column: &Ident| self.column_before(unit, Deed::MakesColumn, table, &column.value);
@@ -375,7 +370,7 @@ impl<'a> Script<'a> {
             || parent.is_some_and(|parent| self.changed(unit, parent, &[]).is_some() || self.is_new(unit, parent));
         let grows = !old.is_empty() && old.len() < columns.len();
         let unchanged = since == 0 && grows && unit.before.is_none();
-        question.widens = code == "duplicates" && unchanged && replaces_primary_key(&unit.ast, clause, &old);
+        question.widens = code == "duplicates" && unchanged && replaces_primary_key(unit, clause, &old);
         Some(question)
     }
 
@@ -393,18 +388,13 @@ impl<'a> Script<'a> {
     /// the file has just dropped it, to write it in another way.
     fn was_in_force(&self, unit: &Unit<'_>, table: &ObjectName, clause: Option<&Clause>, since: usize) -> bool {
         let states = self.units[since..unit.moment.statement].iter().filter(|other| other.direction == unit.direction);
+        let key = added_key(clause, &unit.ast.body);
         let (Some(now), Some(after)) = (&unit.before, &unit.after) else {
-            return match (clause.map(|clause| &clause.operation), &unit.ast.body) {
-                (Some(Operation::AddKey(key)), _) => self.was_unique(unit, table, key, since),
-                (None, Body::CreateIndex(create)) => self.was_unique(unit, table, &create.key, since),
-                _ => false,
-            };
+            return key.is_some_and(|key| self.was_unique(unit, table, key, since));
         };
-        let held = |before: &Arc<Table>| match (clause.map(|clause| &clause.operation), &unit.ast.body) {
-            (Some(Operation::AddForeignKey(key)), _) => had_parents(before, after, key),
-            (Some(Operation::AddKey(key)), _) => forbids_duplicates(before, after, key),
-            (None, Body::CreateIndex(create)) => forbids_duplicates(before, after, &create.key),
-            _ => false,
+        let held = |before: &Arc<Table>| match clause.map(|clause| &clause.operation) {
+            Some(Operation::AddForeignKey(key)) => had_parents(before, after, key),
+            _ => key.is_some_and(|key| forbids_duplicates(before, after, key)),
         };
         // Another table may have had the name.
         let renamed = self.done_before(unit, Deed::MakesTable, &table.name);
@@ -455,16 +445,9 @@ impl<'a> Script<'a> {
         let is_table = |other: &ObjectName| same_name(&other.name.value, &table.name.value);
         let adds = |other: &&Unit<'_>| {
             other.ast.objects.first().is_some_and(is_table)
-                && other.ast.operations().into_iter().any(|operation| {
-                    matches!(operation, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value))
-                })
+                && other.operations().any(|operation| adds_column(operation, name))
         };
         self.units_before(unit).rev().take_while(|other| !adds(other)).any(|other| other.written().iter().any(is_table))
-    }
-
-    /// A cheaper way to the same table.
-    pub fn cheaper(&self, unit: &Unit<'_>) -> Option<Cheaper> {
-        cheaper(&unit.ast, unit.sql, unit.known(), &unit.profile)
     }
 
     /// Whether the cost depends on a character set that no file names.
@@ -477,17 +460,9 @@ impl<'a> Script<'a> {
     /// are the bytes that a character may take.
     pub(super) fn column_by_charset<'u>(&self, unit: &'u Unit<'_>, widths: &[u64]) -> Option<&'u Column> {
         let (before, after) = (unit.before.as_ref()?, unit.after.as_ref()?);
-        let operations = unit.ast.operations();
         let gets_another = |old: &Column| {
-            operations.iter().any(|operation| match operation {
-                Operation::ModifyColumn { column, .. } => {
-                    same_name(&column.name.value, &old.name) && names_charset(column)
-                }
-                Operation::ChangeColumn { old: name, column, .. } => {
-                    same_name(&name.value, &old.name) && names_charset(column)
-                }
-                _ => false,
-            })
+            let mut redefined = unit.operations().filter_map(Operation::redefined);
+            redefined.any(|(name, column)| same_name(&name.value, &old.name) && names_charset(column))
         };
         before.columns.iter().find(|old| {
             let length = |column: &Column| column.data_type.length.unwrap_or_default();
@@ -529,29 +504,30 @@ impl<'a> Script<'a> {
 
 /// The columns that a question to the rows is about, and the table of their parents.
 fn asked<'s>(clause: Option<&'s Clause>, body: &'s Body) -> (Vec<&'s Ident>, Option<&'s ObjectName>) {
+    match clause.map(|clause| &clause.operation) {
+        Some(Operation::AddForeignKey(key)) => (key.columns.iter().collect(), Some(&key.references.table)),
+        Some(Operation::AddCheck(check)) => (check.expr.facts.columns.iter().collect(), None),
+        Some(Operation::ModifyColumn { column, .. }) => (vec![&column.name], None),
+        Some(Operation::ChangeColumn { old, .. }) => (vec![old], None),
+        _ => (added_key(clause, body).into_iter().flat_map(|key| &key.parts).map(|part| &part.column).collect(), None),
+    }
+}
+
+/// The key that a clause adds; without a clause, that of CREATE INDEX.
+fn added_key<'s>(clause: Option<&'s Clause>, body: &'s Body) -> Option<&'s KeyDef> {
     match (clause.map(|clause| &clause.operation), body) {
-        (Some(Operation::AddForeignKey(key)), _) => (key.columns.iter().collect(), Some(&key.references.table)),
-        (Some(Operation::AddKey(key)), _) => (key.parts.iter().map(|part| &part.column).collect(), None),
-        (Some(Operation::AddCheck(check)), _) => (check.expr.facts.columns.iter().collect(), None),
-        (Some(Operation::ModifyColumn { column, .. }), _) => (vec![&column.name], None),
-        (Some(Operation::ChangeColumn { old, .. }), _) => (vec![old], None),
-        (None, Body::CreateIndex(create)) => (create.key.parts.iter().map(|part| &part.column).collect(), None),
-        _ => (Vec::new(), None),
+        (Some(Operation::AddKey(key)), _) => Some(key),
+        (None, Body::CreateIndex(create)) => Some(&create.key),
+        _ => None,
     }
 }
 
 /// Whether the statement drops the primary key and makes another one, and leaves the columns as they are that the old one had.
-fn replaces_primary_key(statement: &Statement, clause: Option<&Clause>, old: &[&Ident]) -> bool {
-    let makes = clause
-        .is_some_and(|clause| matches!(&clause.operation, Operation::AddKey(key) if key.key_type == KeyType::Primary));
+fn replaces_primary_key(unit: &Unit<'_>, clause: Option<&Clause>, old: &[&Ident]) -> bool {
     let is_old = |name: &Ident| old.iter().any(|old| same_name(&old.value, &name.value));
-    let operations = statement.operations();
-    makes
-        && operations.iter().any(|operation| matches!(operation, Operation::DropPrimaryKey { .. }))
-        && !operations.iter().any(|operation| match operation {
-            Operation::ModifyColumn { column, .. } | Operation::ChangeColumn { column, .. } => is_old(&column.name),
-            _ => false,
-        })
+    clause.is_some_and(|clause| adds_primary_key(&clause.operation))
+        && unit.operations().any(drops_primary_key)
+        && !unit.operations().filter_map(Operation::redefined).any(|(_, column)| is_old(&column.name))
 }
 
 /// Whether a foreign key of `before` asks for the same parents as a new one of `after`.

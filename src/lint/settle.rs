@@ -16,7 +16,7 @@ use foldhash::{HashMap, HashSet};
 use super::ask::advice;
 use super::finding::{Finding, Place, Problem, Severity};
 use super::rule::Group;
-use super::rules::{ADD_COLUMN_WITH_INDEX, CLUSTER_STALL, RULES, SPLIT_ALTER};
+use super::rules::{ADD_COLUMN_WITH_INDEX, CLUSTER_STALL, RULES, SPLIT_ALTER, find};
 use super::script::Script;
 use crate::ddl::ast::Kind;
 use crate::failure::sentence;
@@ -269,7 +269,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
         }));
     }
     // Every table that loses rows must be named.
-    let loses = RULES.iter().any(|rule| rule.id == finding.rule && rule.group == Group::Data);
+    let loses = find(finding.rule).is_some_and(|rule| rule.group == Group::Data);
     let most = if loses { usize::MAX } else { NAMED };
     let more = if places.len() > most { format!(", and {} others", places.len() - most) } else { String::new() };
     let named = places[..places.len().min(most)].join(", ");

@@ -86,6 +86,11 @@ impl Draft<'_> {
         self
     }
 
+    /// It is about this wait of the cluster's writes, and as severe as that.
+    pub(super) fn stalls(self, wait: Wait) -> Self {
+        self.severity(wait.severity).about(Problem::Stall)
+    }
+
     /// A problem that the message mentions along with the rule's own: then no other rule has to.
     pub(crate) fn tells(self, problem: Problem) -> Self {
         self.0.tells = Some(problem);

@@ -1,6 +1,6 @@
 //! Looking through tokens for words and commas that are not within parentheses.
 
-use crate::sql::{Token, TokenKind};
+use crate::sql::{Token, TokenKind, find_outside};
 
 /// Follows parentheses, and CASE .. END, which holds words of its own.
 #[derive(Default)]
@@ -26,14 +26,13 @@ impl Depth {
 /// Where the first of these words stands outside of parentheses; the number of tokens where none does.
 pub(super) fn find_word(tokens: &[Token], text: &str, words: &[&str]) -> usize {
     let mut depth = Depth::default();
-    let is = |token: &Token| words.iter().any(|word| token.is_word(text, word));
-    tokens.iter().position(|token| depth.outside(*token, text) && is(token)).unwrap_or(tokens.len())
+    tokens.iter().position(|token| depth.outside(*token, text) && token.is_any(text, words)).unwrap_or(tokens.len())
 }
 
 /// The parts between the commas that stand outside of parentheses.
 pub(super) fn by_commas<'t>(tokens: &'t [Token], text: &'t str) -> impl Iterator<Item = &'t [Token]> {
     let mut depth = Depth::default();
-    tokens.split(move |token| depth.outside(*token, text) && token.kind == TokenKind::Punct(b','))
+    tokens.split(move |token| depth.outside(*token, text) && token.is_punct(b','))
 }
 
 /// The parts between such words.
@@ -43,19 +42,10 @@ pub(super) fn by_words<'t>(
     words: &'t [&'t str],
 ) -> impl Iterator<Item = &'t [Token]> {
     let mut depth = Depth::default();
-    tokens.split(move |token| depth.outside(*token, text) && words.iter().any(|word| token.is_word(text, word)))
+    tokens.split(move |token| depth.outside(*token, text) && token.is_any(text, words))
 }
 
 /// Where the parenthesis that the tokens begin with is closed; their number where it is not.
 pub(super) fn closing(tokens: &[Token]) -> usize {
-    let mut depth = 0_usize;
-    let found = tokens.iter().position(|token| {
-        match token.kind {
-            TokenKind::Punct(b'(') => depth += 1,
-            TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        depth == 0
-    });
-    found.unwrap_or(tokens.len())
+    find_outside(tokens, |_| true).unwrap_or(tokens.len())
 }

@@ -2,6 +2,7 @@
 
 use foldhash::HashMap;
 
+use super::clauses::defined_column;
 use super::earlier::place;
 use crate::ddl::ast::{Body, Class, Ident, KeyDef, KeyType, Operation, Statement};
 use crate::ddl::model::same_name;
@@ -42,12 +43,9 @@ impl Unique {
     pub(super) fn is_converted_by(&self, statement: &Statement) -> bool {
         matches!(statement.body, Body::Opaque)
             || statement.operations().into_iter().any(|operation| match operation {
-                Operation::AddColumn { column, .. }
-                | Operation::ModifyColumn { column, .. }
-                | Operation::ChangeColumn { column, .. } => self.has(&column.name),
                 Operation::RenameColumn { to, .. } => self.has(to),
                 Operation::ConvertCharset { .. } | Operation::Opaque => true,
-                _ => false,
+                _ => defined_column(operation).is_some_and(|column| self.has(&column.name)),
             })
     }
 }

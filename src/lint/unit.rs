@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::cost::{Before, Cost, cost, tables};
+use super::cost::{Before, Cheaper, Cost, alone, cheaper, cost, judged};
 use super::earlier::Earlier;
 use super::inner::By;
 use super::tables::Moment;
 use super::unique::Unique;
-use crate::ddl::ast::{Ident, ObjectName, Statement};
+use crate::ddl::ast::{AlterTable, Body, Clause, Ident, ObjectName, Operation, Statement};
 use crate::ddl::model::Table;
 use crate::ddl::{Algorithm, Refusal, ServerProfile, parse};
 use crate::migration::Direction;
@@ -101,7 +101,30 @@ pub struct Unit<'a> {
 impl Unit<'_> {
     /// What is known of its table.
     pub(super) fn known(&self) -> Before<'_> {
-        Before { table: self.before.as_ref(), columns: &self.earlier }
+        Before { table: self.before.as_ref(), columns: &self.earlier, profile: &self.profile }
+    }
+
+    /// Its body, where it is ALTER TABLE.
+    pub(super) fn alter(&self) -> Option<&AlterTable> {
+        match &self.ast.body {
+            Body::AlterTable(alter) => Some(alter),
+            _ => None,
+        }
+    }
+
+    /// What its clauses do; nothing where it is no ALTER TABLE.
+    pub(super) fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.alter().into_iter().flat_map(AlterTable::operations)
+    }
+
+    /// What one clause costs, as if it stood alone.
+    pub(super) fn clause_cost(&self, clause: &Clause) -> Option<Cost> {
+        cost(&alone(&self.ast, clause)?, self.sql, self.known())
+    }
+
+    /// A cheaper way to the same table.
+    pub(super) fn cheaper(&self) -> Option<Cheaper> {
+        cheaper(&self.ast, self.sql, self.known())
     }
 
     /// Its table before and after it. One that is not known has the columns of which the files before say what they were, and others
@@ -110,14 +133,14 @@ impl Unit<'_> {
         let tables = self.tables.get_or_init(|| match &self.before {
             Some(before) => Some((Arc::clone(before), Arc::clone(self.after.as_ref()?))),
             None if self.earlier.is_empty() => None,
-            None => tables(&self.ast, self.sql, self.known(), &self.profile),
+            None => judged(&self.ast, self.sql, self.known()).and_then(|one| one.applied.before.zip(one.applied.after)),
         });
         tables.as_ref()
     }
 
     /// Another statement in its place, ready to be copied, if that one changes the definition only.
     pub(super) fn instant(&self, sql: &str) -> Option<String> {
-        let cost = cost(&parse(sql, self.dialect), sql, self.known(), &self.profile)?;
+        let cost = cost(&parse(sql, self.dialect), sql, self.known())?;
         (cost.algorithm == Algorithm::Instant && self.is_as_written()).then(|| format!("{sql};"))
     }
 
@@ -137,6 +160,11 @@ impl Unit<'_> {
     /// The whole statement.
     pub fn whole(&self) -> Range<usize> {
         self.place.clone().unwrap_or(self.offset..self.offset + self.sql.len())
+    }
+
+    /// From the statement's first word to the end of a place in it.
+    pub(super) fn up_to(&self, span: Span) -> Range<usize> {
+        self.whole().start..self.range(span).end
     }
 
     /// From the statement's first word to the name of what it is about: what to point at when no clause is to blame.
@@ -167,6 +195,11 @@ impl Unit<'_> {
     /// `db.table`, or what is known of it, in the quotes in which messages name things.
     pub fn quoted(&self, table: &ObjectName) -> String {
         ["`", &table.qualified(None), "`"].concat()
+    }
+
+    /// The same of the first table that it names; empty where it names none.
+    pub(super) fn quoted_table(&self) -> String {
+        self.ast.objects.first().map(|table| self.quoted(table)).unwrap_or_default()
     }
 }
 

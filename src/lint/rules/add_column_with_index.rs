@@ -3,46 +3,38 @@
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{AlterTable, Clause, ColumnDef, ColumnKey, KeyType, Operation};
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Cost, Group, Rule, Script, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "add-column-with-index",
-    group: Group::Stall,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/add-column-with-index.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("add-column-with-index", Group::Stall, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/add-column-with-index.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter) in script.alters() {
         let Some((column, index)) = pair(alter) else { continue };
-        let Some(wait) = script.wait(unit).filter(|_| script.cost(unit).is_some_and(super::Cost::is_rebuild)) else {
+        let Some(wait) = script.wait(unit).filter(|_| script.cost(unit).is_some_and(Cost::is_rebuild)) else {
             continue;
         };
-        let cheaper = script.cheaper(unit);
+        let cheaper = unit.cheaper();
         let refused = if may_take_long(script, unit) {
             " If the server refuses one of them, a column is not yet what the statement makes of it, and the table must be rebuilt."
         } else {
             ""
         };
-        sink.report(
-            unit.range(index.span),
-            format!(
-                "Because {} and an index are added in one statement, {} is rebuilt while every write of the cluster waits. \
-                 {wait}",
-                quoted(&column.name),
-                unit.quoted(&alter.table)
-            ),
-        )
-        .severity(wait.severity)
-        .about(Problem::Stall)
-        .help(format!(
-            "Write two statements, the column first: then it costs some milliseconds, and only the index is built.{refused}"
-        ))
-        .fix(cheaper.as_ref().and_then(|cheaper| script.replace(unit, cheaper)))
-        .instead(cheaper.map(|cheaper| cheaper.text()));
+        let message = format!(
+            "Because {} and an index are added in one statement, {} is rebuilt while every write of the cluster waits. \
+             {wait}",
+            quoted(&column.name),
+            unit.quoted(&alter.table)
+        );
+        sink.report(unit.range(index.span), message)
+            .stalls(wait)
+            .help(format!(
+                "Write two statements, the column first: then it costs some milliseconds, and only the index is built.{refused}"
+            ))
+            .fix(cheaper.as_ref().and_then(|cheaper| script.replace(unit, cheaper)))
+            .instead(cheaper.map(|cheaper| cheaper.text()));
     }
 }
 

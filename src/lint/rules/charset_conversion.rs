@@ -5,15 +5,10 @@ use crate::ddl::ast::Operation;
 use crate::ddl::model::{Column, bytes_per_character};
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "charset-conversion",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/charset-conversion.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("charset-conversion", Group::Compatibility, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/charset-conversion.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -21,7 +16,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         // A text that is put together may name a variable there.
         let known = unit.is_as_written() && script.cost(unit).is_some_and(|cost| cost.known);
         // The columns have it already.
-        if known && script.clause_cost(unit, clause).is_some_and(|cost| cost.moves == Moves::Nothing) {
+        if known && unit.clause_cost(clause).is_some_and(|cost| cost.moves == Moves::Nothing) {
             continue;
         }
         let wait = script.wait(unit);
@@ -37,12 +32,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             _ => format!("{table} is copied into {charset}"),
         };
         let longer = if keys_grow(unit) { " Indexes over long texts may no longer fit." } else { "" };
-        let draft = sink.report(
-            unit.range(clause.span),
-            format!("{does} while every write of the cluster waits{unless}.{wait}{longer}"),
-        )
-        .tells(Problem::Stall)
-        .help("DEFAULT CHARACTER SET costs nothing: it counts for new columns. Convert single columns where that is needed.");
+        let message = format!("{does} while every write of the cluster waits{unless}.{wait}{longer}");
+        let draft = sink.report(unit.range(clause.span), message)
+            .tells(Problem::Stall)
+            .help("DEFAULT CHARACTER SET costs nothing: it counts for new columns. Convert single columns where that is needed.");
         if !known {
             draft.depends();
         }

@@ -8,20 +8,16 @@ use foldhash::HashSet;
 use crate::ddl::ast::{AlterTable, Body, Clause, ColumnDef, Ident, LockWait, Operation, TypeName};
 use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
-use crate::lint::earlier::names_charset;
+use crate::lint::clauses::names_charset;
 use crate::lint::unit::{Unit, quoted};
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Wait};
 use crate::plan::Job;
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "cluster-stall",
-    group: Group::Stall,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/cluster-stall.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
+    .on_the_way_down()
+    .needs_context()
+    .page(include_str!("../../../docs/rules/cluster-stall.md"))
+    .check(check);
 
 const HELP: &str = "Run it with `schema apply`, which changes one node after the other where that is safe; `schema plan` says \
                     whether it is.";
@@ -31,7 +27,7 @@ const APPEND: &str = "Write new members after the old ones: then only the defini
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
         let Some(cost) = script.cost(unit).filter(|_| !script.makes_way_for_a_key(unit)) else { continue };
-        let table = unit.ast.objects.first().map(|table| unit.quoted(table)).unwrap_or_default();
+        let table = unit.quoted_table();
         let Some(wait) = script.wait(unit) else {
             if may_take_long(script, unit) {
                 may_copy(script, unit, &table, sink);
@@ -66,15 +62,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Some(_) => (" New members stand between old ones, so every row gets other numbers.".to_owned(), APPEND),
             None => (why, HELP),
         };
-        sink.report(
-            blame(script, unit),
-            format!("Every write of the cluster waits while {does}.{why}{unless}{or_copies}{in_vain} {wait}"),
-        )
-        .severity(wait.severity)
-        .waits(Some(wait).filter(|_| !may_fail && help == HELP))
-        .about(Problem::Stall)
-        .help(help)
-        .instead(appended.map(|sql| format!("{sql};")));
+        let message = format!("Every write of the cluster waits while {does}.{why}{unless}{or_copies}{in_vain} {wait}");
+        sink.report(blame(script, unit), message)
+            .stalls(wait)
+            .waits(Some(wait).filter(|_| !may_fail && help == HELP))
+            .help(help)
+            .instead(appended.map(|sql| format!("{sql};")));
     }
 }
 
@@ -82,7 +75,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 /// compares them.
 fn made_anew(unit: &Unit<'_>) -> Option<String> {
     let (mut dropped, mut added) = (Vec::new(), Vec::new());
-    for operation in unit.ast.operations().into_iter().filter(|_| unit.before.is_none()) {
+    for operation in unit.operations().filter(|_| unit.before.is_none()) {
         match operation {
             Operation::DropKey { name, .. } => dropped.push(name),
             Operation::AddKey(key) => added.push(key.written_name()?),
@@ -108,7 +101,7 @@ fn changes_type(unit: &Unit<'_>) -> bool {
 
 /// The same where only the column's definition is known, from the files before.
 fn inserts_members(unit: &Unit<'_>) -> bool {
-    unit.ast.operations().into_iter().any(|operation| {
+    unit.operations().any(|operation| {
         let Some((old, column)) = operation.redefined() else { return false };
         let Some(earlier) = unit.earlier.get(&old.value.to_lowercase()) else { return false };
         let before = crate::ddl::parse(&format!("ALTER TABLE t ADD c {earlier}"), unit.dialect);
@@ -128,7 +121,7 @@ fn inserts_members(unit: &Unit<'_>) -> bool {
 
 /// The statement with new members of an ENUM or SET after the old ones, where that is cheaper.
 fn appended(unit: &Unit<'_>) -> Option<String> {
-    unit.ast.operations().into_iter().find_map(Operation::redefined)?;
+    unit.operations().find_map(Operation::redefined)?;
     let applied = Applied { before: unit.before.clone(), after: unit.after.clone(), ..Applied::default() };
     let judgement = judge(&unit.ast, unit.sql, &applied, &unit.profile);
     append_members(&unit.ast, unit.sql, &applied, &judgement, &unit.profile).map(|(sql, _)| sql)
@@ -141,7 +134,7 @@ fn blame(script: &Script<'_>, unit: &Unit<'_>) -> Range<usize> {
         return unit.range(only.span);
     }
     let worst = alter.clauses.iter().find(|clause| {
-        let own = script.clause_cost(unit, clause);
+        let own = unit.clause_cost(clause);
         own.is_some_and(|own| own.moves == whole.moves && own.algorithm == whole.algorithm)
     });
     worst.map_or_else(|| unit.head(), |clause| unit.range(clause.span))
@@ -167,24 +160,17 @@ fn in_vain(unit: &Unit<'_>) -> String {
 
 /// MODIFY or CHANGE of columns whose old definitions are not known. The worst one decides.
 fn may_copy(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
-    let Body::AlterTable(alter) = &unit.ast.body else { return };
-    let retyped = restated(unit, alter).find_map(|one| {
+    let retyped = restated(unit).find_map(|one| {
         let old = script.required_type(unit, &one.old.value)?;
         is_stored_differently(&old, &one.column.data_type.name).then_some((one, old))
     });
     if let Some(((one, old), wait)) = retyped.zip(Wait::of(&Job::usual(Algorithm::Copy), script.size(unit))) {
         let why = format!("It runs where {} is of type {old}, which is stored differently.", quoted(one.old));
-        sink.report(
-            unit.range(one.clause.span),
-            format!("Every write of the cluster waits while {table} is copied row by row. {why} {wait}"),
-        )
-        .severity(wait.severity)
-        .waits(Some(wait))
-        .about(Problem::Stall)
-        .help(HELP);
+        let message = format!("Every write of the cluster waits while {table} is copied row by row. {why} {wait}");
+        sink.report(unit.range(one.clause.span), message).stalls(wait).waits(Some(wait)).help(HELP);
         return;
     }
-    let judged = restated(unit, alter).map(|one| (likely(one.old, one.column), one));
+    let judged = restated(unit).map(|one| (likely(one.old, one.column), one));
     let Some((severity, Restated { clause, old, column })) = judged.min_by_key(|(severity, _)| Reverse(*severity))
     else {
         return;
@@ -195,18 +181,16 @@ fn may_copy(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) 
     } else {
         ""
     };
-    sink.report(
-        unit.range(clause.span),
-        format!(
-            "{table} may be copied while every write of the cluster waits. That depends on today's type, length, character set and \
-             NULL of {}{nulls}.",
-            quoted(old)
-        ),
-    )
-    .severity(severity)
-    .about(Problem::Stall)
-    .depends()
-    .help("`schema lint --schema DUMP` knows the old definition. With ALGORITHM=INSTANT the server refuses rather than copies.");
+    let message = format!(
+        "{table} may be copied while every write of the cluster waits. That depends on today's type, length, character set and \
+         NULL of {}{nulls}.",
+        quoted(old)
+    );
+    sink.report(unit.range(clause.span), message)
+        .severity(severity)
+        .about(Problem::Stall)
+        .depends()
+        .help("`schema lint --schema DUMP` knows the old definition. With ALGORITHM=INSTANT the server refuses rather than copies.");
 }
 
 /// Whether two types are different ones among those that no server turns into each other without a copy. `old` is named as in
@@ -236,25 +220,22 @@ fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, si
     else {
         return;
     };
-    sink.report(
-        unit.head(),
-        format!(
-            "{table} may be copied while every write of the cluster waits. That depends on today's character set of `{}`, which no file \
-             names.",
-            column.name
-        ),
-    )
-    .severity(Severity::Warning)
-    .about(Problem::Stall)
-    .depends()
-    .help("With ALGORITHM=INSTANT the server refuses rather than copies.");
+    let message = format!(
+        "{table} may be copied while every write of the cluster waits. That depends on today's character set of `{}`, which no file \
+         names.",
+        column.name
+    );
+    sink.report(unit.head(), message)
+        .severity(Severity::Warning)
+        .about(Problem::Stall)
+        .depends()
+        .help("With ALGORITHM=INSTANT the server refuses rather than copies.");
 }
 
 /// What else the server may have to do where a statement builds an index, and redefines an unknown column.
 pub(super) fn or_copies(script: &Script<'_>, unit: &Unit<'_>) -> String {
-    let Body::AlterTable(alter) = &unit.ast.body else { return String::new() };
     let builds = script.cost(unit).is_some_and(|cost| cost.moves == Moves::Keys) && may_take_long(script, unit);
-    restated(unit, alter).next().filter(|_| builds).map_or(String::new(), |one| {
+    restated(unit).next().filter(|_| builds).map_or(String::new(), |one| {
         format!(
             " The whole table is copied if {} has another type, length, character set or NULL today.",
             quoted(one.old)
@@ -280,7 +261,7 @@ fn likely(old: &Ident, column: &ColumnDef) -> Severity {
 pub(super) fn may_take_long(script: &Script<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
     let unknown = script.cost(unit).is_some_and(|cost| !cost.known) && !script.is_small(unit);
-    unknown && restated(unit, alter).next().is_some() && !guarded(alter)
+    unknown && restated(unit).next().is_some() && !guarded(alter)
 }
 
 /// A column that is redefined.
@@ -291,12 +272,10 @@ struct Restated<'u> {
 }
 
 /// The redefined columns whose old definition is in no file.
-fn restated<'u>(unit: &'u Unit<'_>, alter: &'u AlterTable) -> impl Iterator<Item = Restated<'u>> {
-    let all = alter.clauses.iter().filter_map(|clause| match &clause.operation {
-        Operation::ModifyColumn { column, .. } => Some(Restated { clause, old: &column.name, column }),
-        Operation::ChangeColumn { old, column, .. } => Some(Restated { clause, old, column }),
-        _ => None,
-    });
+fn restated<'u>(unit: &'u Unit<'_>) -> impl Iterator<Item = Restated<'u>> {
+    let clauses = unit.alter().into_iter().flat_map(|alter| &alter.clauses);
+    let all =
+        clauses.filter_map(|clause| clause.operation.redefined().map(|(old, column)| Restated { clause, old, column }));
     all.filter(|one| !unit.earlier.contains_key(&one.old.value.to_lowercase()))
 }
 

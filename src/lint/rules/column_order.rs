@@ -2,19 +2,14 @@
 
 use crate::ddl::ast::{ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, same_name};
-use crate::lint::ask::renames_column;
+use crate::lint::clauses::renames_column;
 use crate::lint::unit::quoted;
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "column-order",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/column-order.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("column-order", Group::Compatibility, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/column-order.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, _, clause) in script.clauses() {
@@ -26,14 +21,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         // Without the old definition it is unknown whether it moves, and tools that generate statements name the place always.
         let stays = |table: &Table| {
             let column = table.column(&old.value)?;
-            Some(
-                unit.after
-                    .as_deref()
-                    .map_or_else(|| stands(table, column, position), |after| follows(table, after, column)),
-            )
+            Some(match &unit.after {
+                Some(after) => follows(table, after, column),
+                None => stands(table, column, position),
+            })
         };
-        let moves = unit.before.as_deref().and_then(stays) == Some(false);
-        if !moves {
+        if unit.before.as_deref().and_then(stays) != Some(false) {
             continue;
         }
         let roll = match script.wait(unit) {
@@ -42,17 +35,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         };
         let start = unit.range(column.span).end;
         // For another name the application is changed anyway.
-        if roll.is_empty() && unit.ast.operations().into_iter().any(renames_column) {
+        if roll.is_empty() && unit.operations().any(renames_column) {
             continue;
         }
-        sink.report(
-            start..unit.range(clause.span).end.max(start),
-            format!("{} moves: an INSERT without a list of columns then fills other columns.{roll}", quoted(old)),
-        )
-        .severity(if roll.is_empty() { Severity::Info } else { Severity::Warning })
-        .tells(Problem::Roll)
-        .column(&old.value)
-        .help("Leave FIRST or AFTER out: the column stays where it is.");
+        let message =
+            format!("{} moves: an INSERT without a list of columns then fills other columns.{roll}", quoted(old));
+        sink.report(start..unit.range(clause.span).end.max(start), message)
+            .severity(if roll.is_empty() { Severity::Info } else { Severity::Warning })
+            .tells(Problem::Roll)
+            .column(&old.value)
+            .help("Leave FIRST or AFTER out: the column stays where it is.");
     }
 }
 

@@ -3,32 +3,26 @@
 use super::non_innodb_engine::is_local;
 use crate::ddl::ast::{AlterTable, ColumnDef, ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, Visibility, same_name};
+use crate::lint::clauses::drops_primary_key;
 use crate::lint::unit::quoted;
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "column-position",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/column-position.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("column-position", Group::Compatibility, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/column-position.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
         let Operation::AddColumn { column, position: Some(position), .. } = &clause.operation else { continue };
         // What takes some milliseconds need not roll, and in statements of its own the column takes no longer.
-        if script.wait(unit).is_none() || script.cheaper(unit).is_some() {
-            continue;
-        }
+        let Some(wait) = script.wait(unit).filter(|_| unit.cheaper().is_none()) else { continue };
         // Each node would number the rows by itself, wherever the column stands. Rows of some engines do not replicate at all.
-        if column.auto_increment || script.definition(unit).is_some_and(is_local) {
+        if column.auto_increment || unit.before.as_deref().is_some_and(is_local) {
             continue;
         }
         // A new primary key is the larger obstacle.
-        if alter.operations().any(|operation| matches!(operation, Operation::DropPrimaryKey { .. })) {
+        if alter.operations().any(drops_primary_key) {
             continue;
         }
         let last = unit.before.as_ref().and_then(|table| visible(table).last());
@@ -49,25 +43,23 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         };
         let start = unit.range(column.span).end;
         let span = start..unit.range(clause.span).end.max(start);
-        if let Some((wait, sql)) = script.wait(unit).zip(instant_at_the_end(unit, alter, column)) {
+        if let Some(sql) = instant_at_the_end(unit, alter, column) {
             let (column, table) = (quoted(&column.name), unit.quoted(&alter.table));
             let text = format!(
                 "{column} goes {place}. For that {table} is rebuilt while every write of the cluster waits. {wait}"
             );
-            sink.report(span, text).severity(wait.severity).about(Problem::Stall).help(HELP).instead(Some(sql));
+            sink.report(span, text).stalls(wait).help(HELP).instead(Some(sql));
             continue;
         }
-        sink.report(
-            span,
-            format!(
-                "{} goes {place}: {if_not_last}the change cannot roll through the cluster node by node, because rows replicate by \
-                 position.",
-                quoted(&column.name)
-            ),
-        )
-        .severity(if sure { Severity::Warning } else { Severity::Info })
-        .about(Problem::Roll)
-        .help(HELP);
+        let message = format!(
+            "{} goes {place}: {if_not_last}the change cannot roll through the cluster node by node, because rows replicate by \
+             position.",
+            quoted(&column.name)
+        );
+        sink.report(span, message)
+            .severity(if sure { Severity::Warning } else { Severity::Info })
+            .about(Problem::Roll)
+            .help(HELP);
     }
 }
 

@@ -1,54 +1,44 @@
 //! ENGINE=InnoDB for a table whose rows stand on one node.
 
 use super::non_innodb_engine::LOCAL;
-use crate::ddl::ast::{ObjectName, Operation};
+use crate::ddl::ast::ObjectName;
+use crate::lint::clauses::engine_option;
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 use crate::sql::quote_name;
 
-pub(super) const RULE: Rule = Rule {
-    id: "convert-to-innodb",
-    group: Group::Galera,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/convert-to-innodb.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("convert-to-innodb", Group::Galera, Severity::Error)
+    .on_the_way_down()
+    .needs_context()
+    .page(include_str!("../../../docs/rules/convert-to-innodb.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
-        match &clause.operation {
-            Operation::Option(option) if option.name == "engine" && option.value.eq_ignore_ascii_case("innodb") => {}
-            _ => continue,
+        if !engine_option(&clause.operation).is_some_and(|option| option.value.eq_ignore_ascii_case("innodb")) {
+            continue;
         }
         let engine = unit.before.as_ref().map(|table| table.options.engine.to_ascii_lowercase());
         if engine.as_ref().is_some_and(|engine| !LOCAL.contains(&engine.as_str())) {
             continue;
         }
         let table = unit.quoted(&alter.table);
-        let (severity, message) = if engine.is_some() {
-            (
-                Severity::Error,
-                format!(
-                    "The rows of {table} do not come along: only the node where they were written has them, and on the others the \
-                     table is empty. The first change of such a row throws that node out of the cluster."
-                ),
+        let message = if engine.is_some() {
+            format!(
+                "The rows of {table} do not come along: only the node where they were written has them, and on the others the \
+                 table is empty. The first change of such a row throws that node out of the cluster."
             )
         } else {
             let wait = script.wait(unit).map_or(String::new(), |wait| format!(" {wait}"));
-            (
-                Severity::Warning,
-                format!(
-                    "If {table} is no InnoDB table today, the other nodes get it without its rows. If it is one, it is rebuilt for \
-                     nothing while every write of the cluster waits.{wait}"
-                ),
+            format!(
+                "If {table} is no InnoDB table today, the other nodes get it without its rows. If it is one, it is rebuilt for \
+                 nothing while every write of the cluster waits.{wait}"
             )
         };
         // A copy of an InnoDB table would lose its foreign keys.
         let only_if =
             if engine.is_some() { "" } else { "-- Only if SHOW CREATE TABLE shows another engine than InnoDB:\n" };
         sink.report(unit.range(clause.span), message)
-            .severity(severity)
+            .severity(if engine.is_some() { Severity::Error } else { Severity::Warning })
             .tells(Problem::Stall)
             .help("Copy the rows into a new table, on the node that has them. Rows that are written into InnoDB replicate.")
             .instead(Some(format!("{only_if}{}", copied(&alter.table))));

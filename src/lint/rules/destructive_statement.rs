@@ -4,20 +4,14 @@ use std::cell::LazyCell;
 
 use foldhash::{HashMap, HashSet};
 
-use crate::ddl::ast::{Body, Kind, ObjectName, Operation};
+use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
 use crate::lint::{Deed, Group, Problem, Reach, Rule, Script, Severity, Sink, Unit};
 use crate::migration::{is_versioned, stands_alone};
 
-pub(super) const RULE: Rule = Rule {
-    id: "destructive-statement",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/destructive-statement.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Severity::Warning)
+    .page(include_str!("../../../docs/rules/destructive-statement.md"))
+    .check(check);
 
 const HELP: &str = "If it is meant, say so in the line above: -- schema: ignore[destructive-statement] reason";
 
@@ -161,9 +155,7 @@ fn is_made_anew(script: &Script<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
 /// Whether an ALTER TABLE has clauses that rows may not satisfy. A new type of a column may do that as well, where a unique key
 /// is on it.
 fn adds_conditions(unit: &Unit<'_>) -> bool {
-    !unit.ast.operations().iter().all(|operation| {
-        matches!(operation, Operation::ModifyColumn { column, .. } | Operation::ChangeColumn { column, .. } if column.key.is_none())
-    })
+    unit.operations().any(|operation| operation.redefined().is_none_or(|(_, column)| column.key.is_some()))
 }
 
 #[cfg(test)]

@@ -6,17 +6,12 @@ use super::rename_column::has_new_name;
 use crate::ddl::ast::Operation;
 use crate::ddl::model::same_name;
 use crate::ddl::{Instead, Loss, Lost};
+use crate::lint::clauses::old_and_new_name;
 use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "drop-column",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/drop-column.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("drop-column", Group::Compatibility, Severity::Warning)
+    .page(include_str!("../../../docs/rules/drop-column.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let later = Added::by(script);
@@ -66,11 +61,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 
 /// Whether the same statement gives the name to another column.
 fn renames_to(unit: &Unit<'_>, name: &str) -> bool {
-    unit.ast.operations().into_iter().any(|operation| match operation {
-        Operation::ChangeColumn { column, .. } => same_name(&column.name.value, name),
-        Operation::RenameColumn { to, .. } => same_name(&to.value, name),
-        _ => false,
-    })
+    unit.operations().filter_map(old_and_new_name).any(|(_, new)| same_name(&new.value, name))
 }
 
 /// Whether the column may be NULL today.
@@ -85,7 +76,7 @@ impl Added {
     fn by(script: &Script<'_>) -> Self {
         let mut added: HashMap<String, Vec<usize>> = HashMap::default();
         for (at, unit) in script.units.iter().enumerate() {
-            for operation in unit.ast.operations() {
+            for operation in unit.operations() {
                 if let Operation::AddColumn { column, .. } = operation {
                     added.entry(column.name.value.to_lowercase()).or_default().push(at);
                 }

@@ -2,20 +2,15 @@
 
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
-use crate::lint::finding::Edit;
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Edit, Group, Rule, Script, Severity, Sink};
 use crate::sql::Span;
 
-pub(super) const RULE: Rule = Rule {
-    id: "drop-constraint",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/drop-constraint.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("drop-constraint", Group::Migration, Severity::Error)
+    .on_the_way_down()
+    .needs_context()
+    .page(include_str!("../../../docs/rules/drop-constraint.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -40,17 +35,15 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             let length = u32::try_from("CONSTRAINT".len()).unwrap_or_default();
             Edit { range: unit.range(Span::new(start, start + length)), text: "FOREIGN KEY".to_owned() }
         });
-        sink.report(
-            unit.range(clause.span),
-            format!(
-                "{stays}, and the server reports success: this statement copies {}, and then DROP CONSTRAINT has no effect on \
-                 foreign keys.",
-                unit.quoted(&alter.table)
-            ),
-        )
-        .severity(severity)
-        .help(format!("Write DROP FOREIGN KEY {}.", quoted(name)))
-        .fix(fix);
+        let message = format!(
+            "{stays}, and the server reports success: this statement copies {}, and then DROP CONSTRAINT has no effect on \
+             foreign keys.",
+            unit.quoted(&alter.table)
+        );
+        sink.report(unit.range(clause.span), message)
+            .severity(severity)
+            .help(format!("Write DROP FOREIGN KEY {}.", quoted(name)))
+            .fix(fix);
     }
 }
 

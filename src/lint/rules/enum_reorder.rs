@@ -3,15 +3,10 @@
 use crate::ddl::model::BaseType;
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "enum-reorder",
-    group: Group::Data,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/enum-reorder.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("enum-reorder", Group::Data, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/enum-reorder.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -42,17 +37,13 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             [] => String::new(),
             lost => format!(" It fails if a row has {}.", lost.join(" or ")),
         };
-        let copied = wait.map_or(String::new(), |wait| {
-            format!(" All rows are copied while every write of the cluster waits. {wait}")
-        });
-        sink.report(
-            unit.range(column.data_type.span),
-            format!("The statement gives members of {name} other numbers.{copied}{removed}"),
-        )
-        .severity(wait.map_or(Severity::Warning, |wait| wait.severity))
-        .tells(Problem::Stall)
-        .help("Put new members at the end, and leave unused ones where they are: then only the definition changes.")
-        .instead(script.cheaper(unit).map(|cheaper| cheaper.text()));
+        let copied = script.wait_text(unit, "All rows are copied while every write of the cluster waits.");
+        let message = format!("The statement gives members of {name} other numbers.{copied}{removed}");
+        sink.report(unit.range(column.data_type.span), message)
+            .severity(wait.map_or(Severity::Warning, |wait| wait.severity))
+            .tells(Problem::Stall)
+            .help("Put new members at the end, and leave unused ones where they are: then only the definition changes.")
+            .instead(unit.cheaper().map(|cheaper| cheaper.text()));
     }
 }
 

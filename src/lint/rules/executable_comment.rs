@@ -4,24 +4,17 @@ use std::ops::Range;
 
 use crate::ddl;
 use crate::ddl::ast::Class;
-use crate::lint::unit::Unit;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::context::OLDEST;
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 use crate::sql::{Lexer, TokenKind};
 
-pub(super) const RULE: Rule = Rule {
-    id: "executable-comment",
-    group: Group::Migration,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/executable-comment.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("executable-comment", Group::Migration, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/executable-comment.md"))
+    .check(check);
 
 /// MariaDB 5.5 and everything younger runs comments up to this number; mysqldump writes such.
 const RUN_BY_ALL: u32 = 50_700;
-/// The oldest series that is still maintained.
-const OLDEST: u32 = 100_600;
 /// The most bytes of a comment that a finding points at.
 const LONGEST: usize = 60;
 
@@ -125,7 +118,7 @@ fn judge(script: &Script<'_>, comment: &str) -> Option<(String, &'static str)> {
     }
     let help = "Write the statement for the version that you run.";
     match script.context.version {
-        _ if number <= OLDEST => None,
+        _ if number <= OLDEST.comment_number() => None,
         Some(version) if version.comment_number() >= number => None,
         Some(version) => Some((format!("MariaDB {version} skips this: it is for {number} and later."), help)),
         None => Some((

@@ -5,18 +5,12 @@ use foldhash::HashSet;
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
 use crate::lint::cost::guard;
-use crate::lint::finding::Edit;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Edit, Group, Problem, Rule, Script, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "explicit-algorithm",
-    group: Group::Stall,
-    severity: Severity::Info,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/explicit-algorithm.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("explicit-algorithm", Group::Stall, Severity::Info)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/explicit-algorithm.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
@@ -46,14 +40,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if !may || script.is_small(unit) || !reported.insert(unit.direction) {
             continue;
         }
-        sink.report(
-            unit.head(),
-            format!(
-                "If {table} has a FULLTEXT index or is compressed, it is rebuilt for this, and every write of the cluster waits."
-            ),
-        )
-        .about(Problem::Stall)
-        .help("With ALGORITHM=INSTANT the server refuses instead. `schema lint --schema DUMP` knows the table.");
+        let message = format!(
+            "If {table} has a FULLTEXT index or is compressed, it is rebuilt for this, and every write of the cluster waits."
+        );
+        sink.report(unit.head(), message)
+            .about(Problem::Stall)
+            .help("With ALGORITHM=INSTANT the server refuses instead. `schema lint --schema DUMP` knows the table.");
     }
 }
 

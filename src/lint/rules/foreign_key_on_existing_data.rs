@@ -2,18 +2,13 @@
 
 use crate::ddl::ast::{AlterTable, Clause, Ident, KeyType, Operation, References};
 use crate::ddl::model::ForeignKey;
+use crate::lint::clauses::is_plain;
 use crate::lint::unit::{Unit, quoted};
 use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "foreign-key-on-existing-data",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/foreign-key-on-existing-data.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("foreign-key-on-existing-data", Group::Data, Severity::Warning)
+    .page(include_str!("../../../docs/rules/foreign-key-on-existing-data.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -31,12 +26,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let question = script.ask(unit, Some(clause), "orphans");
         if !unit.profile.foreign_key_checks {
             if question.is_some() {
-                sink.report(
-                    unit.range(clause.span),
-                    format!("With foreign_key_checks=0 rows of {child} without a parent in {parent} are not found, and stay."),
-                )
-                .severity(Severity::Info)
-                .asks(question);
+                let message = format!(
+                    "With foreign_key_checks=0 rows of {child} without a parent in {parent} are not found, and stay."
+                );
+                sink.report(unit.range(clause.span), message).severity(Severity::Info).asks(question);
             }
             continue;
         }
@@ -50,30 +43,27 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 format!(" The foreign key `{name}` on the same columns stays in force beside it.")
             });
             let why = if is_new { "is new and NULL in every row" } else { "had such a key before" };
-            sink.report(
-                unit.range(clause.span),
-                format!(
-                    "To check a foreign key on {name}, which {why}, {child} is copied row by row while \
-                     every write of the cluster waits. {wait}{twin}"
-                ),
-            )
-            .severity(wait.severity)
-            .about(Problem::Stall)
-            .help("Without the check only the definition changes, and an index is built; no row can lack its parent.")
-            .instead(unchecked(unit, alter, clause));
+            let message = format!(
+                "To check a foreign key on {name}, which {why}, {child} is copied row by row while \
+                 every write of the cluster waits. {wait}{twin}"
+            );
+            sink.report(unit.range(clause.span), message)
+                .stalls(wait)
+                .help(
+                    "Without the check only the definition changes, and an index is built; no row can lack its parent.",
+                )
+                .instead(unchecked(unit, alter, clause));
             continue;
         };
         let wait = wait.map_or(String::new(), |wait| {
             format!(" To find out, the server copies {child} while every write of the cluster waits. {wait}")
         });
-        sink.report(
-            unit.range(clause.span),
-            format!("The statement fails if a row of {child} has no parent in {parent}.{wait}"),
-        )
-        .tells(Problem::Stall)
-        .help("Without a check nothing is copied, and none is needed where all rows have a parent.")
-        .asks([question])
-        .instead(unchecked(unit, alter, clause));
+        let message = format!("The statement fails if a row of {child} has no parent in {parent}.{wait}");
+        sink.report(unit.range(clause.span), message)
+            .tells(Problem::Stall)
+            .help("Without a check nothing is copied, and none is needed where all rows have a parent.")
+            .asks([question])
+            .instead(unchecked(unit, alter, clause));
     }
 }
 
@@ -136,12 +126,7 @@ fn unchecked(unit: &Unit<'_>, alter: &AlterTable, clause: &Clause) -> Option<Str
 
 /// Whether a column can be added instantly.
 fn is_plain_column(operation: &Operation) -> bool {
-    matches!(operation, Operation::AddColumn { column, .. }
-        if column.key.is_none()
-            && column.references.is_none()
-            && column.check.is_none()
-            && column.generated.is_none()
-            && !column.auto_increment)
+    matches!(operation, Operation::AddColumn { column, .. } if is_plain(column))
 }
 
 /// Whether a key can be made without a copy of the table.

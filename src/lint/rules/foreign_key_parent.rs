@@ -5,15 +5,10 @@ use foldhash::HashSet;
 use crate::ddl::ast::{Body, Kind, Operation, References, ReferentialAction};
 use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "foreign-key-parent",
-    group: Group::Galera,
-    severity: Severity::Info,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/foreign-key-parent.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("foreign-key-parent", Group::Galera, Severity::Info)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/foreign-key-parent.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
@@ -48,17 +43,14 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if !reported.insert(unit.direction) {
             continue;
         }
-        sink.report(
-            unit.range(references.span),
-            format!(
-                "{} a row of {} also changes rows of {}, on every node: if both tables are written on several nodes, appliers \
-                 and sessions collide there.",
-                if acts(references.on_delete) { "Deleting" } else { "Changing the key of" },
-                unit.quoted(&references.table),
-                unit.quoted(table)
-            ),
-        )
-        .help(match references.on_delete {
+        let message = format!(
+            "{} a row of {} also changes rows of {}, on every node: if both tables are written on several nodes, appliers \
+             and sessions collide there.",
+            if acts(references.on_delete) { "Deleting" } else { "Changing the key of" },
+            unit.quoted(&references.table),
+            unit.quoted(table)
+        );
+        sink.report(unit.range(references.span), message).help(match references.on_delete {
             Some(ReferentialAction::SetNull) => "Prefer RESTRICT, and set the column to NULL in batches first.",
             _ => "Prefer RESTRICT, and delete children explicitly in batches.",
         });

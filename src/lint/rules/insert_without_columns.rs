@@ -3,20 +3,13 @@
 use foldhash::HashSet;
 
 use crate::ddl::model::Visibility;
-use crate::lint::unit::Verb;
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit, Verb};
 use crate::migration::{is_versioned, names_its_version};
 use crate::sql::{Lexer, Token, TokenKind};
 
-pub(super) const RULE: Rule = Rule {
-    id: "insert-without-columns",
-    group: Group::Migration,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/insert-without-columns.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("insert-without-columns", Group::Migration, Severity::Warning)
+    .page(include_str!("../../../docs/rules/insert-without-columns.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
@@ -32,7 +25,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                     "The server refuses it: {} has {columns} columns, and this gives {values} values.",
                     unit.quoted(&dml.table)
                 );
-                sink.report(unit.whole().start..unit.range(dml.table.span()).end, message)
+                sink.report(unit.up_to(dml.table.span()), message)
                     .severity(Severity::Error)
                     .help("Name the columns after the table.");
             }
@@ -40,7 +33,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         }
         let sources = ["VALUES", "VALUE", "SELECT", "WITH", "TABLE"];
-        if !sources.iter().any(|word| next.is_word(unit.sql, word)) || script.is_new(unit, &dml.table) {
+        if !next.is_any(unit.sql, &sources) || script.is_new(unit, &dml.table) {
             continue;
         }
         if in_history() && !script.migration.repeats(unit.offset) {
@@ -50,26 +43,23 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if !reported.insert(dml.table.qualified(unit.database.as_deref())) || dml.keeps_version(unit) {
             continue;
         }
-        sink.report(
-            unit.whole().start..unit.range(dml.table.span()).end,
-            format!(
-                "The statement names no columns: it fails, or fills the wrong ones, as soon as {} has others.",
-                unit.quoted(&dml.table)
-            ),
-        )
-        .help("Name the columns after the table.");
+        let message = format!(
+            "The statement names no columns: it fails, or fills the wrong ones, as soon as {} has others.",
+            unit.quoted(&dml.table)
+        );
+        sink.report(unit.up_to(dml.table.span()), message).help("Name the columns after the table.");
     }
 }
 
 /// How many values the first row of VALUES has.
 fn values(unit: &Unit<'_>, next: Token) -> Option<usize> {
-    if !["VALUES", "VALUE"].iter().any(|word| next.is_word(unit.sql, word)) {
+    if !next.is_any(unit.sql, &["VALUES", "VALUE"]) {
         return None;
     }
     let from = next.span.end as usize;
     let rest = unit.sql.get(from..)?;
     let (mut depth, mut commas, mut empty) = (0_usize, 0, true);
-    for token in Lexer::new(rest, unit.dialect).filter(|token| token.kind.is_significant()) {
+    for token in Lexer::new(rest, unit.dialect).significant() {
         match token.kind {
             TokenKind::Punct(b'(') => depth += 1,
             TokenKind::Punct(b')') if depth == 1 => return Some(if empty { 0 } else { commas + 1 }),
@@ -77,7 +67,7 @@ fn values(unit: &Unit<'_>, next: Token) -> Option<usize> {
             TokenKind::Punct(b',') if depth == 1 => commas += 1,
             _ => {}
         }
-        empty &= depth == 1 && token.kind == TokenKind::Punct(b'(');
+        empty &= depth == 1 && token.is_punct(b'(');
     }
     None
 }

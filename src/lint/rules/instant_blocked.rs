@@ -2,17 +2,12 @@
 
 use crate::ddl::Moves;
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "instant-blocked",
-    group: Group::Stall,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/instant-blocked.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/instant-blocked.md"))
+    .check(check);
 
 /// The reasons of the classification that lie in the table and not in the statement.
 const IN_THE_TABLE: &[&str] = &["instant-fulltext", "instant-indexed-virtual", "instant-compressed"];
@@ -26,17 +21,14 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         };
         let Some(wait) = script.wait(unit) else { continue };
-        sink.report(
-            unit.range(clause.span),
-            format!(
-                "{} is rebuilt while every write of the cluster waits. {} {wait}",
-                unit.quoted(&alter.table),
-                reason.text
-            ),
-        )
-        .severity(wait.severity)
-        .about(Problem::Stall)
-        .help("Run it with `schema apply`, which changes one node after the other, or drop what is in the way first.");
+        let message = format!(
+            "{} is rebuilt while every write of the cluster waits. {} {wait}",
+            unit.quoted(&alter.table),
+            reason.text
+        );
+        sink.report(unit.range(clause.span), message).stalls(wait).help(
+            "Run it with `schema apply`, which changes one node after the other, or drop what is in the way first.",
+        );
     }
 }
 

@@ -3,20 +3,15 @@
 use foldhash::{HashMap, HashSet};
 
 use super::foreign_key_on_existing_data::copies_for_the_check;
-use crate::ddl::ast::{AlterTable, Body, Ident, KeyType, Operation};
-use crate::lint::unit::Unit;
-use crate::lint::{By, Group, Place, Problem, Rule, Script, Severity, Sink};
+use crate::ddl::ast::{AlterTable, Body, Ident, Operation};
+use crate::lint::clauses::adds_primary_key;
+use crate::lint::{By, Cost, Group, Place, Rule, Script, Severity, Sink, Unit};
 use crate::migration::Direction;
 
-pub(super) const RULE: Rule = Rule {
-    id: "join-alters",
-    group: Group::Stall,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/join-alters.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("join-alters", Group::Stall, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/join-alters.md"))
+    .check(check);
 
 /// Rebuilds of one table, as long as nothing changes its rows between them.
 struct Chain<'u, 'a> {
@@ -42,7 +37,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
         }
         let Body::AlterTable(alter) = &unit.ast.body else { continue };
-        if !script.cost(unit).is_some_and(super::Cost::is_rebuild) {
+        if !script.cost(unit).is_some_and(Cost::is_rebuild) {
             continue;
         }
         // One statement for several would still copy the table.
@@ -60,11 +55,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
         }
         open.insert(place, chains.len());
-        let names = names(alter);
-        chains.push(Chain {
-            units: vec![unit],
-            joined: is_free(alter).then(|| Joined { sql: unit.sql.to_owned(), names }),
-        });
+        let joined = is_free(alter).then(|| Joined { sql: unit.sql.to_owned(), names: names(alter) });
+        chains.push(Chain { units: vec![unit], joined });
     }
     for Chain { units, joined } in chains {
         let again = units[1..].iter().find_map(|unit| {
@@ -74,29 +66,25 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Some((unit, script.wait(unit).filter(|_| !said)?))
         });
         let Some((unit, wait)) = again else { continue };
-        let table = unit.ast.objects.first().map(|table| unit.quoted(table)).unwrap_or_default();
+        let table = unit.quoted_table();
         let others = units.iter().filter(|other| other.moment != unit.moment);
         let worst = units.iter().filter_map(|unit| script.wait(unit)).max_by_key(|wait| wait.rank()).unwrap_or(wait);
-        sink.report(
-            unit.head(),
-            format!(
-                "{table} is rebuilt {} times, and each time every write of the cluster waits. {worst}",
-                units.len()
-            ),
-        )
-        .severity(worst.severity)
-        .about(Problem::Stall)
-        .also(others.map(|other| Place { span: other.head(), subject: other.whole(), table: Some(table.clone()) }))
-        .help("Write one ALTER TABLE with the clauses of all, and run it with `schema apply`.")
-        .instead(joined.map(|joined| format!("{};", joined.sql)));
+        let message = format!(
+            "{table} is rebuilt {} times, and each time every write of the cluster waits. {worst}",
+            units.len()
+        );
+        sink.report(unit.head(), message)
+            .stalls(worst)
+            .also(others.map(|other| Place { span: other.head(), subject: other.whole(), table: Some(table.clone()) }))
+            .help("Write one ALTER TABLE with the clauses of all, and run it with `schema apply`.")
+            .instead(joined.map(|joined| format!("{};", joined.sql)));
     }
 }
 
 /// One statement that drops the table's primary key and does the work of another one, which makes the new key.
 pub(super) fn with_key_dropped(script: &Script<'_>, unit: &Unit<'_>) -> Option<String> {
-    let Body::AlterTable(after) = &unit.ast.body else { return None };
     let first = script.units_before(unit).next_back().filter(|first| script.makes_way_for_a_key(first))?;
-    let Body::AlterTable(before) = &first.ast.body else { return None };
+    let (before, after) = (first.alter()?, unit.alter()?);
     let same = first.before.as_ref()?.name == unit.before.as_ref()?.name;
     let alone = Joined { sql: first.sql.to_owned(), names: names(before) };
     let joined = joined(first, Some(&alone), unit, after).filter(|_| same && is_free(before))?;
@@ -106,9 +94,7 @@ pub(super) fn with_key_dropped(script: &Script<'_>, unit: &Unit<'_>) -> Option<S
 /// Whether the statement makes a primary key that rows may stand in the way of.
 fn makes_key(script: &Script<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
-    let primary =
-        |operation: &Operation| matches!(operation, Operation::AddKey(key) if key.key_type == KeyType::Primary);
-    let mut keys = alter.clauses.iter().filter(|clause| primary(&clause.operation));
+    let mut keys = alter.clauses.iter().filter(|clause| adds_primary_key(&clause.operation));
     keys.any(|clause| script.ask(unit, Some(clause), "duplicates").is_some())
 }
 

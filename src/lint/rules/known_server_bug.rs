@@ -3,22 +3,16 @@
 use foldhash::HashSet;
 
 use crate::ddl::Algorithm;
-use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, TypeName};
+use crate::ddl::ast::{Kind, Operation, PartitionOp, TypeName};
 use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
-use crate::lint::unit::Unit;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
-pub(super) const RULE: Rule = Rule {
-    id: "known-server-bug",
-    group: Group::Migration,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/known-server-bug.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/known-server-bug.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let Some(version) = script.context.version else { return };
@@ -54,10 +48,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 /// Which statements can meet which fault. The faults themselves stand in `ddl::knowledge`.
 fn meets(bug: &str, script: &Script<'_>, unit: &Unit<'_>) -> bool {
     let kind = unit.ast.kind;
-    let operation = |wanted: fn(&Operation) -> bool| match &unit.ast.body {
-        Body::AlterTable(alter) => alter.operations().any(wanted),
-        _ => false,
-    };
+    let operation = |wanted: fn(&Operation) -> bool| unit.operations().any(wanted);
     match bug {
         "MDEV-24956" => kind == Kind::AlterTable,
         "MDEV-19353" | "MDEV-37056" => kind == Kind::AlterSequence,
@@ -72,8 +63,7 @@ fn meets(bug: &str, script: &Script<'_>, unit: &Unit<'_>) -> bool {
         }),
         "MDEV-33214" => {
             let adds_text = |op: &Operation| matches!(op, Operation::AddColumn { column, .. } if column.data_type.name == TypeName::VarChar);
-            let guarded =
-                matches!(&unit.ast.body, Body::AlterTable(alter) if alter.algorithm.as_deref() == Some("INSTANT"));
+            let guarded = unit.alter().is_some_and(|alter| alter.algorithm.as_deref() == Some("INSTANT"));
             operation(adds_text) && !guarded && unit.before.as_ref().is_some_and(|table| may_fill_a_page(table))
         }
         "MDEV-27001" => operation(
@@ -86,15 +76,9 @@ fn meets(bug: &str, script: &Script<'_>, unit: &Unit<'_>) -> bool {
             |op| matches!(op, Operation::Option(option) if option.name == "page_compressed" && option.value != "0"),
         ),
         "MDEV-37857" => {
-            let stored = matches!(
-                kind,
-                Kind::CreateView
-                    | Kind::CreateProcedure
-                    | Kind::CreateFunction
-                    | Kind::CreateTrigger
-                    | Kind::CreateEvent
-            );
-            stored && !unit.sql.is_ascii()
+            let stored =
+                [Kind::CreateView, Kind::CreateProcedure, Kind::CreateFunction, Kind::CreateTrigger, Kind::CreateEvent];
+            stored.contains(&kind) && !unit.sql.is_ascii()
         }
         _ => false,
     }

@@ -1,19 +1,12 @@
 //! LOCK TABLES.
 
 use crate::ddl::ast::{Kind, ObjectName};
-use crate::lint::unit::Unit;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
-use crate::sql::TokenKind;
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "lock-tables",
-    group: Group::Galera,
-    severity: Severity::Warning,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/lock-tables.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("lock-tables", Group::Galera, Severity::Warning)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/lock-tables.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in script.units.iter().filter(|unit| unit.ast.kind == Kind::LockTables) {
@@ -22,23 +15,21 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if !tables.is_empty() && tables.iter().all(|name| script.is_new(unit, name)) {
             continue;
         }
-        sink.report(
-            unit.whole(),
-            "LOCK TABLES locks one node only. A schema change that reaches that node waits for it, and every write of the cluster \
-             waits for the schema change.",
-        )
-        .help("Use a transaction; to keep other migrations out, run this one under `schema lock -- COMMAND`.");
+        let message = "LOCK TABLES locks one node only. A schema change that reaches that node waits for it, and every write of the cluster \
+         waits for the schema change.";
+        sink.report(unit.whole(), message)
+            .help("Use a transaction; to keep other migrations out, run this one under `schema lock -- COMMAND`.");
     }
 }
 
 /// The tables after LOCK TABLES, each the first word of its part.
 fn locked(unit: &Unit<'_>) -> Vec<ObjectName> {
     let tokens = unit.tokens();
-    let parts = tokens.get(2..).unwrap_or_default().split(|token| token.kind == TokenKind::Punct(b','));
+    let parts = tokens.get(2..).unwrap_or_default().split(|token| token.is_punct(b','));
     parts
         .filter_map(|part| {
             // `db.table READ LOCAL`, `table AS t WRITE`
-            let dotted = part.get(1).is_some_and(|token| token.kind == TokenKind::Punct(b'.'));
+            let dotted = part.get(1).is_some_and(|token| token.is_punct(b'.'));
             let name = unit.ident(*part.get(if dotted { 2 } else { 0 })?)?;
             let database = if dotted { unit.ident(*part.first()?) } else { None };
             Some(ObjectName { database, name })

@@ -4,15 +4,10 @@ use crate::ddl::ast::{ColumnDef, Ident, ObjectName, Operation};
 use crate::ddl::model::{Column, ColumnDefault, same_name};
 use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "lost-attribute",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/lost-attribute.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("lost-attribute", Group::Data, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/lost-attribute.md"))
+    .check(check);
 
 /// A column that loses something.
 struct Redefined<'u> {
@@ -38,13 +33,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         };
         let all = columns.iter().map(says).collect::<Vec<_>>().join(" ");
-        sink.report(
-            unit.range(columns[0].written.span),
-            format!("{all} For this the table is rebuilt while every write of the cluster waits. {wait}"),
-        )
-        .tells(Problem::Stall)
-        .help(HELP)
-        .instead(Some(instead));
+        let message = format!("{all} For this the table is rebuilt while every write of the cluster waits. {wait}");
+        sink.report(unit.range(columns[0].written.span), message)
+            .tells(Problem::Stall)
+            .help(HELP)
+            .instead(Some(instead));
     }
 }
 
@@ -67,12 +60,8 @@ fn redefined<'u>(
     if matches!((key, &before.default), (Some([part]), ColumnDefault::Literal(_)) if part.column == before.id) {
         lost.retain(|lost| *lost != DEFAULT);
     }
-    (!lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name)).then_some(Redefined {
-        before,
-        after,
-        written,
-        lost,
-    })
+    let matters = !lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name);
+    matters.then_some(Redefined { before, after, written, lost })
 }
 
 impl Redefined<'_> {
@@ -116,7 +105,7 @@ fn is_dropped_later(script: &Script<'_>, unit: &Unit<'_>, table: &ObjectName, co
         |other: &Unit<'_>| other.ast.objects.first().is_some_and(|name| same_name(&name.name.value, &table.name.value));
     let later = script.units[unit.moment.statement + 1..].iter().filter(|other| other.direction == unit.direction);
     script.column_after(unit, Deed::DropsColumn, table, &column.value)
-        && later.filter(|other| is_table(other)).any(|other| other.ast.operations().into_iter().any(drops))
+        && later.filter(|other| is_table(other)).any(|other| other.operations().any(drops))
 }
 
 const AUTO_INCREMENT: &str = "AUTO_INCREMENT";

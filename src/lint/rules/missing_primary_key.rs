@@ -2,19 +2,13 @@
 
 use crate::ddl::ast::{AlterTable, Body, ColumnKey, CreateTable, KeyType, Operation};
 use crate::ddl::model::{KeyKind, Table};
+use crate::lint::clauses::may_give_key;
 use crate::lint::dml::names_a_version;
-use crate::lint::unit::Unit;
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, deeds};
+use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "missing-primary-key",
-    group: Group::Galera,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/missing-primary-key.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("missing-primary-key", Group::Galera, Severity::Error)
+    .page(include_str!("../../../docs/rules/missing-primary-key.md"))
+    .check(check);
 
 /// What follows. Where the table has another key, or gets one later, replication finds rows by that. Measured on 10.11.19.
 const WHAT: &str = "the other nodes may have to search the whole table for every row that changes, and may hold the rows in another order";
@@ -63,22 +57,18 @@ fn dropped(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut 
     };
     let stays = match &unit.after {
         Some(after) => keyed(after),
-        None => alter.operations().any(deeds::may_give_key),
+        None => alter.operations().any(may_give_key),
     };
     if stays || script.done_after(unit, Deed::GivesKey, &alter.table.name) {
         return;
     }
     let unless = if unit.after.is_some() { "" } else { "Unless a unique key over NOT NULL columns is left, " };
-    let wait = script.wait(unit).map_or(String::new(), |wait| {
-        format!(" It is copied row by row for this while every write of the cluster waits. {wait}")
-    });
-    sink.report(
-        unit.range(clause.span),
-        format!("{unless}{} has no primary key from then on: {WHAT}.{wait}", unit.quoted(&alter.table)),
-    )
-    .severity(if unless.is_empty() { Severity::Error } else { Severity::Warning })
-    .tells(Problem::Stall)
-    .help("Add the new primary key in the same statement: DROP PRIMARY KEY, ADD PRIMARY KEY (..).");
+    let wait = script.wait_text(unit, "It is copied row by row for this while every write of the cluster waits.");
+    let message = format!("{unless}{} has no primary key from then on: {WHAT}.{wait}", unit.quoted(&alter.table));
+    sink.report(unit.range(clause.span), message)
+        .severity(if unless.is_empty() { Severity::Error } else { Severity::Warning })
+        .tells(Problem::Stall)
+        .help("Add the new primary key in the same statement: DROP PRIMARY KEY, ADD PRIMARY KEY (..).");
 }
 
 /// Whether a primary key, or a unique key over NOT NULL columns, which InnoDB takes for one, is declared.

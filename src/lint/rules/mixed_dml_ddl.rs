@@ -2,21 +2,14 @@
 
 use crate::ddl::ast::{Body, Kind};
 use crate::lint::dml::names_a_version;
-use crate::lint::unit::{Dml, Unit, Verb};
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Dml, Group, Problem, Rule, Script, Severity, Sink, Unit, Verb};
 use crate::migration::Direction;
 use crate::queries::change;
 use crate::sql::{Lexer, LineIndex, Token, TokenKind};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "mixed-dml-ddl",
-    group: Group::Migration,
-    severity: Severity::Info,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/mixed-dml-ddl.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("mixed-dml-ddl", Group::Migration, Severity::Info)
+    .page(include_str!("../../../docs/rules/mixed-dml-ddl.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     let up = || script.units.iter().filter(|unit| unit.direction == Direction::Up);
@@ -33,22 +26,18 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
     let line = |unit: &Unit<'_>| LineIndex::new(script.text).line(unit.offset);
     let transaction =
         up().take_while(|unit| unit.offset < ddl.offset).filter(|unit| unit.ast.kind == Kind::Transaction);
-    let begins = |unit: &Unit<'_>| {
-        unit.tokens().first().is_some_and(|token| token.is_word(unit.sql, "BEGIN") || token.is_word(unit.sql, "START"))
-    };
+    let begins =
+        |unit: &Unit<'_>| unit.tokens().first().is_some_and(|token| token.is_any(unit.sql, &["BEGIN", "START"]));
     let transaction = transaction.last().filter(|unit| begins(unit));
     let of_an_old_table = |unit: &Unit<'_>, dml: &Dml| !script.is_new(unit, &dml.table) && !dml.keeps_version(unit);
     let changes = || up().filter_map(|unit| Some((unit, unit.dml()?))).filter(|(unit, dml)| of_an_old_table(unit, dml));
     let Some(first) = changes().next() else {
         if let Some(transaction) = transaction {
-            sink.report(
-                transaction.whole(),
-                format!(
-                    "The transaction protects nothing: the schema change in line {} commits, and cannot be rolled back.",
-                    line(ddl)
-                ),
-            )
-            .help("Leave BEGIN and COMMIT out.");
+            let message = format!(
+                "The transaction protects nothing: the schema change in line {} commits, and cannot be rolled back.",
+                line(ddl)
+            );
+            sink.report(transaction.whole(), message).help("Leave BEGIN and COMMIT out.");
         }
         return;
     };
@@ -70,17 +59,15 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
         None => String::new(),
     };
-    sink.report(
-        unit.whole().start..unit.range(dml.table.span()).end,
-        format!(
-            "The file changes rows of {} and the schema (line {}). If it fails between the two, it stays half done.{in_vain}",
-            unit.quoted(&dml.table),
-            line(ddl)
-        ),
-    )
-    .severity(if transaction.is_some() { Severity::Warning } else { Severity::Info })
-    .about(Problem::HalfDone)
-    .help("Put the rows into a file of their own, after the schema changes that they need and before those that take away what they read.");
+    let message = format!(
+        "The file changes rows of {} and the schema (line {}). If it fails between the two, it stays half done.{in_vain}",
+        unit.quoted(&dml.table),
+        line(ddl)
+    );
+    sink.report(unit.up_to(dml.table.span()), message)
+        .severity(if transaction.is_some() { Severity::Warning } else { Severity::Info })
+        .about(Problem::HalfDone)
+        .help("Put the rows into a file of their own, after the schema changes that they need and before those that take away what they read.");
 }
 
 /// Whether an INSERT writes out the keys of its rows, so that the server refuses them the second time. As a rule the first column is
@@ -88,11 +75,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 fn writes_key(unit: &Unit<'_>, dml: &Dml) -> bool {
     let Some(next) = dml.next.filter(|_| dml.verb == Verb::Insert) else { return false };
     let text = unit.sql;
-    let tokens = Lexer::new(text, unit.dialect).filter(|token| token.kind.is_significant());
+    let tokens = Lexer::new(text, unit.dialect).significant();
     let after = tokens.skip_while(|token| token.span.start < next.span.start);
-    let opens = |token: &Token| token.kind == TokenKind::Punct(b'(');
+    let opens = |token: &Token| token.is_punct(b'(');
     let column = after.clone().nth(1).filter(|_| opens(&next)).and_then(|token| unit.ident(token));
-    let mut row = after.skip_while(|token| !["VALUES", "VALUE"].iter().any(|word| token.is_word(text, word))).skip(1);
+    let mut row = after.skip_while(|token| !token.is_any(text, &["VALUES", "VALUE"])).skip(1);
     let (Some(open), Some(value), Some(end)) = (row.next(), row.next(), row.next()) else { return false };
     let written = opens(&open)
         && matches!(value.kind, TokenKind::Number | TokenKind::String)

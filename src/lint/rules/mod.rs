@@ -52,7 +52,6 @@ mod unused_ignore;
 mod version_gated_feature;
 mod volatile_default;
 
-use super::cost::Cost;
 use super::rule::Rule;
 
 pub(super) use add_column_with_index::RULE as ADD_COLUMN_WITH_INDEX;

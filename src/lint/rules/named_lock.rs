@@ -2,31 +2,18 @@
 
 use crate::ddl::ast::{Class, Kind};
 use crate::lint::{Group, Rule, Script, Severity, Sink};
-use crate::sql::TokenKind;
 
-pub(super) const RULE: Rule = Rule {
-    id: "named-lock",
-    group: Group::Galera,
-    severity: Severity::Warning,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/named-lock.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("named-lock", Group::Galera, Severity::Warning)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/named-lock.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     // In a stored program it is a lock on which the application relies.
-    let stored = |kind| {
-        matches!(
-            kind,
-            Kind::CreateProcedure
-                | Kind::CreateFunction
-                | Kind::CreateTrigger
-                | Kind::CreateEvent
-                | Kind::CreatePackageBody
-        )
-    };
-    let asks = |kind: Kind| matches!(kind.class(), Class::Query | Class::Dml | Class::Session) || stored(kind);
+    const STORED: &[Kind] =
+        &[Kind::CreateProcedure, Kind::CreateFunction, Kind::CreateTrigger, Kind::CreateEvent, Kind::CreatePackageBody];
+    let asks =
+        |kind: Kind| matches!(kind.class(), Class::Query | Class::Dml | Class::Session) || STORED.contains(&kind);
     for unit in script.units.iter().filter(|unit| asks(unit.ast.kind)) {
         // Most statements name no lock, and looking at tokens is slow.
         if !contains_ignoring_case(unit.sql, "get_lock") {
@@ -34,12 +21,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
         let tokens = unit.tokens();
         for pair in tokens.windows(2) {
-            if pair[0].is_word(unit.sql, "GET_LOCK") && pair[1].kind == TokenKind::Punct(b'(') {
-                sink.report(
-                    unit.range(pair[0].span),
-                    "GET_LOCK locks one node only: two sessions that the balancer sends to different nodes both get it.",
-                )
-                .help("`schema lock -- COMMAND` holds a lease that the whole cluster agrees on.");
+            if pair[0].is_word(unit.sql, "GET_LOCK") && pair[1].is_punct(b'(') {
+                let message = "GET_LOCK locks one node only: two sessions that the balancer sends to different nodes both get it.";
+                sink.report(unit.range(pair[0].span), message)
+                    .help("`schema lock -- COMMAND` holds a lease that the whole cluster agrees on.");
             }
         }
     }

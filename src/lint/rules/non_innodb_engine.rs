@@ -2,18 +2,12 @@
 
 use crate::ddl::ast::{Body, Operation, TableOption};
 use crate::ddl::model::Table;
-use crate::lint::unit::Unit;
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::clauses::engine_option;
+use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "non-innodb-engine",
-    group: Group::Galera,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/non-innodb-engine.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("non-innodb-engine", Group::Galera, Severity::Error)
+    .page(include_str!("../../../docs/rules/non-innodb-engine.md"))
+    .check(check);
 
 /// Engines that hold rows of their own and do not replicate them.
 pub(super) const LOCAL: &[&str] =
@@ -34,12 +28,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 }
             }
             Body::AlterTable(alter) => {
-                for operation in alter.operations() {
-                    if let Operation::Option(option) = operation
-                        && option.name == "engine"
-                    {
-                        judge(script, unit, &unit.quoted(&alter.table), option, sink);
-                    }
+                for option in alter.operations().filter_map(engine_option) {
+                    judge(script, unit, &unit.quoted(&alter.table), option, sink);
                 }
             }
             _ => {}
@@ -56,11 +46,7 @@ fn altered(script: &Script<'_>, unit: &Unit<'_>, sink: &mut Sink) {
         Body::CreateIndex(_) => true,
         _ => false,
     };
-    let changes_engine = unit
-        .ast
-        .operations()
-        .iter()
-        .any(|operation| matches!(operation, Operation::Option(option) if option.name == "engine"));
+    let changes_engine = unit.operations().any(|operation| engine_option(operation).is_some());
     if !changes || changes_engine || !is_local(table) {
         return;
     }
@@ -68,17 +54,16 @@ fn altered(script: &Script<'_>, unit: &Unit<'_>, sink: &mut Sink) {
     if !unit.first && script.size(unit).is_some() {
         return;
     }
-    let name = unit.ast.objects.first().map(|name| unit.quoted(name)).unwrap_or_default();
-    let draft = sink.report(
-        unit.head(),
-        format!(
-            "{name} is a table of {}: Galera does not replicate its rows, and such an engine copies the table for most changes.",
-            table.options.engine
-        ),
-    )
-    .severity(Severity::Warning)
-    .tells(Problem::Stall)
-    .help("Move its rows into an InnoDB table; `schema rules convert-to-innodb` says how.");
+    let name = unit.quoted_table();
+    let message = format!(
+        "{name} is a table of {}: Galera does not replicate its rows, and such an engine copies the table for most changes.",
+        table.options.engine
+    );
+    let draft = sink
+        .report(unit.head(), message)
+        .severity(Severity::Warning)
+        .tells(Problem::Stall)
+        .help("Move its rows into an InnoDB table; `schema rules convert-to-innodb` says how.");
     if !unit.first {
         draft.quiet();
     }
@@ -95,28 +80,19 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, table: &str, option: &TableOption
     let help = "ENGINE=InnoDB";
     if LOCAL.contains(&engine.as_str()) {
         // An ALGORITHM that the server ignores is a problem of its own.
-        let wait = script
-            .wait(unit)
-            .filter(|_| matches!(&unit.ast.body, Body::AlterTable(alter) if alter.algorithm.is_none()));
+        let wait = script.wait(unit).filter(|_| unit.alter().is_some_and(|alter| alter.algorithm.is_none()));
         let which = if wait.is_some() { "This and most" } else { "Most" };
-        let draft = sink.report(
-            span,
-            format!(
-                "Rows of {table} do not replicate: Galera replicates InnoDB, and {} keeps them on the node where they \
-                 were written. {which} later changes of the table copy it while every write of the cluster waits.",
-                option.value
-            ),
-        )
-        .help(help);
+        let message = format!(
+            "Rows of {table} do not replicate: Galera replicates InnoDB, and {} keeps them on the node where they \
+             were written. {which} later changes of the table copy it while every write of the cluster waits.",
+            option.value
+        );
+        let draft = sink.report(span, message).help(help);
         if wait.is_some() {
             draft.tells(Problem::Stall);
         }
     } else if ABSENT.contains(&engine.as_str()) {
-        sink.report(
-            span,
-            format!("MariaDB has no engine {}, and {table} gets the server's default one.", option.value),
-        )
-        .severity(Severity::Warning)
-        .help(help);
+        let message = format!("MariaDB has no engine {}, and {table} gets the server's default one.", option.value);
+        sink.report(span, message).severity(Severity::Warning).help(help);
     }
 }

@@ -1,21 +1,13 @@
 //! Statements that cannot run twice, in files that may.
 
 use crate::ddl::ast::{Body, Class, Kind, Operation};
-use crate::lint::finding::Edit;
-use crate::lint::unit::Unit;
-use crate::lint::{By, Deed, Group, Rule, Script, Severity, Sink};
+use crate::lint::{By, Deed, Edit, Group, Rule, Script, Severity, Sink, Unit};
 use crate::migration::Direction;
 use crate::sql::LineIndex;
 
-pub(super) const RULE: Rule = Rule {
-    id: "not-idempotent",
-    group: Group::Migration,
-    severity: Severity::Info,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/not-idempotent.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("not-idempotent", Group::Migration, Severity::Info)
+    .page(include_str!("../../../docs/rules/not-idempotent.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -62,14 +54,12 @@ fn retried(script: &Script<'_>, sink: &mut Sink) {
     let again: Vec<_> = before.filter_map(|unit| Some((unit, once_only(unit)?))).collect();
     let Some((first, write)) = again.first() else { return };
     let or_write = if again.len() == 1 { format!(", or write {write}") } else { String::new() };
-    sink.report(
-        first.head(),
-        format!(
-            "If the statement in line {line} fails on the rows that are there, the file is run again from its start, and then this \
-             statement fails."
-        ),
-    )
-    .help(format!("Put the statement of line {line} into a file of its own{or_write}."));
+    let message = format!(
+        "If the statement in line {line} fails on the rows that are there, the file is run again from its start, and then this \
+         statement fails."
+    );
+    sink.report(first.head(), message)
+        .help(format!("Put the statement of line {line} into a file of its own{or_write}."));
 }
 
 /// Whether rows that are there are likely to make the statement fail; true inside where they can only be asked once the file has begun.

@@ -4,15 +4,9 @@ use crate::ddl::ast::{AlterTable, Clause, ColumnDef, Operation, TypeName};
 use crate::lint::unit::quoted;
 use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "not-null-without-default",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/not-null-without-default.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("not-null-without-default", Group::Compatibility, Severity::Warning)
+    .page(include_str!("../../../docs/rules/not-null-without-default.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -96,9 +90,8 @@ pub(super) fn fails_on_null(
     {
         return None;
     }
-    let wait = script.wait(unit).map_or(String::new(), |wait| {
-        format!(" To find out, the server rebuilds the table while every write of the cluster waits. {wait}")
-    });
+    let wait =
+        script.wait_text(unit, "To find out, the server rebuilds the table while every write of the cluster waits.");
     Some(format!("The statement fails if `{}` of {} is NULL in a row.{wait}", old.value, unit.quoted(&alter.table)))
 }
 

@@ -2,15 +2,10 @@
 
 use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "not-read",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/not-read.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("not-read", Group::Migration, Severity::Error)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/not-read.md"))
+    .check(check);
 
 /// Tags of a template that write statements.
 fn check(script: &Script<'_>, sink: &mut Sink) {

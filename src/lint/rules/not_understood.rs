@@ -4,15 +4,10 @@ use crate::ddl::ast::{Body, Kind, Operation};
 use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 use crate::sql::{first_words, split};
 
-pub(super) const RULE: Rule = Rule {
-    id: "not-understood",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/not-understood.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("not-understood", Group::Migration, Severity::Error)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/not-understood.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     // What is known to be wrong with a text says more than that it cannot be read.
@@ -26,11 +21,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Body::AlterTable(alter) => {
                 for clause in alter.clauses.iter().filter(|clause| clause.operation == Operation::Opaque) {
                     let begins = first_words(unit.text(clause.span));
-                    sink.report(
-                        unit.range(clause.span),
-                        format!("MariaDB's grammar, as it is known here, has no clause that begins with `{begins}`."),
-                    )
-                    .help("Look for a typing error, or for a clause of another database system.");
+                    let message =
+                        format!("MariaDB's grammar, as it is known here, has no clause that begins with `{begins}`.");
+                    sink.report(unit.range(clause.span), message)
+                        .help("Look for a typing error, or for a clause of another database system.");
                 }
             }
             _ => {}

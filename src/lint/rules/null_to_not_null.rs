@@ -3,15 +3,10 @@
 use super::not_null_without_default::{fails_on_null, unknown_to_application};
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "null-to-not-null",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/null-to-not-null.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("null-to-not-null", Group::Compatibility, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/null-to-not-null.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {

@@ -3,15 +3,10 @@
 use crate::ddl::ast::Kind;
 use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "read-lock",
-    group: Group::Galera,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/read-lock.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("read-lock", Group::Galera, Severity::Error)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/read-lock.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in script.units.iter().filter(|unit| unit.ast.kind == Kind::Flush) {
@@ -24,12 +19,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 || rest.into_iter().any(|at| is(at, "FOR") && is(at + 1, "EXPORT"))
         });
         if locks {
-            sink.report(
-                unit.whole(),
-                "The lock pauses this node's replication: its queue grows until flow control stops the writes of the \
-                 whole cluster, and schema changes wait for it without a limit.",
-            )
-            .help("A migration needs no global lock; take backups with mariadb-backup on a node out of the balancer.");
+            let message = "The lock pauses this node's replication: its queue grows until flow control stops the writes of the \
+             whole cluster, and schema changes wait for it without a limit.";
+            sink.report(unit.whole(), message).help(
+                "A migration needs no global lock; take backups with mariadb-backup on a node out of the balancer.",
+            );
         }
     }
 }

@@ -2,27 +2,18 @@
 
 use crate::ddl::ast::{AlterTable, Body, Ident, ObjectName, Operation};
 use crate::ddl::model::same_name;
+use crate::lint::clauses::{adds_column, old_and_new_name};
 use crate::lint::dml::names_a_version;
 use crate::lint::unit::quoted;
 use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "rename-column",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/rename-column.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("rename-column", Group::Compatibility, Severity::Warning)
+    .page(include_str!("../../../docs/rules/rename-column.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
-        let (from, to) = match &clause.operation {
-            Operation::RenameColumn { from, to, .. } => (from, to),
-            Operation::ChangeColumn { old, column, .. } => (old, &column.name),
-            _ => continue,
-        };
+        let Some((from, to)) = old_and_new_name(&clause.operation) else { continue };
         // Another spelling of the same name is the same column to every query.
         if from.value.eq_ignore_ascii_case(&to.value) {
             continue;
@@ -67,11 +58,7 @@ pub(super) fn has_new_name(script: &Script<'_>, unit: &Unit<'_>, table: &ObjectN
 
 /// Whether the file adds a column of the old name at once, or later.
 fn is_added_again(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, name: &Ident) -> bool {
-    let adds = |alter: &AlterTable| {
-        alter.operations().any(|operation| {
-            matches!(operation, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value))
-        })
-    };
+    let adds = |alter: &AlterTable| alter.operations().any(|operation| adds_column(operation, name));
     let same = |other: &AlterTable| same_name(&other.table.name.value, &alter.table.name.value);
     adds(alter)
         || script.column_after(unit, Deed::MakesColumn, &alter.table, &name.value)

@@ -1,18 +1,11 @@
 //! RENAME TABLE.
 
 use crate::ddl::ast::{Body, ObjectName, Operation};
-use crate::lint::unit::Unit;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "rename-table",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/rename-table.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("rename-table", Group::Compatibility, Severity::Warning)
+    .page(include_str!("../../../docs/rules/rename-table.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -23,7 +16,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                     // one that goes, and was made for that.
                     let swapped =
                         renames.iter().any(|other| same(&other.to, &rename.from) || same(&other.from, &rename.to));
-                    if !swapped && !script.is_new(unit, &rename.from) && !made_again(script, unit, &rename.from) {
+                    if !swapped && !script.is_new(unit, &rename.from) && !script.is_made_again(unit, &rename.from) {
                         let span = unit.range(rename.from.span().to(rename.to.span()));
                         report(unit, span, &rename.from, &rename.to, sink);
                     }
@@ -32,7 +25,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Body::AlterTable(alter) if !script.is_new(unit, &alter.table) => {
                 for clause in &alter.clauses {
                     if let Operation::RenameTable(to) = &clause.operation
-                        && !made_again(script, unit, &alter.table)
+                        && !script.is_made_again(unit, &alter.table)
                     {
                         report(unit, unit.range(clause.span), &alter.table, to, sink);
                     }
@@ -44,20 +37,13 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 }
 
 fn report(unit: &Unit<'_>, span: std::ops::Range<usize>, from: &ObjectName, to: &ObjectName, sink: &mut Sink) {
-    sink.report(
-        span,
-        format!(
-            "{} becomes {}: after that every statement of the running application that names it fails.",
-            unit.quoted(from),
-            unit.quoted(to)
-        ),
-    )
-    .help(format!("Create a view {} in the same file, until no application uses the name.", unit.quoted(from)));
-}
-
-/// Whether a later statement gives something the old name.
-fn made_again(script: &Script<'_>, unit: &Unit<'_>, name: &ObjectName) -> bool {
-    [Deed::MakesTable, Deed::MakesView].iter().any(|deed| script.done_after(unit, *deed, &name.name))
+    let message = format!(
+        "{} becomes {}: after that every statement of the running application that names it fails.",
+        unit.quoted(from),
+        unit.quoted(to)
+    );
+    sink.report(span, message)
+        .help(format!("Create a view {} in the same file, until no application uses the name.", unit.quoted(from)));
 }
 
 fn same(a: &ObjectName, b: &ObjectName) -> bool {

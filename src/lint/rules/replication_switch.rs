@@ -2,19 +2,13 @@
 
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{Assignment, Body, Scope};
-use crate::lint::unit::Unit;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
-pub(super) const RULE: Rule = Rule {
-    id: "replication-switch",
-    group: Group::Galera,
-    severity: Severity::Error,
-    on_the_way_down: true,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/replication-switch.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("replication-switch", Group::Galera, Severity::Error)
+    .on_the_way_down()
+    .page(include_str!("../../../docs/rules/replication-switch.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     // What a client sends for itself only matters to a schema change that takes long, or may.
@@ -93,7 +87,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, assignment: &Assignment, changes:
         "alter_algorithm" | "old_alter_table" => "Write ALGORITHM=.. into the ALTER TABLE: then every node follows it.",
         _ => "Leave the method to `schema apply`, and write plain DDL.",
     };
-    let span = unit.whole().start..unit.range(assignment.value).end;
+    let span = unit.up_to(assignment.value);
     sink.report(span, message).severity(severity).help(help);
 }
 

@@ -2,23 +2,13 @@
 
 use crate::ddl::ast::{Body, Ident, Operation};
 use crate::ddl::knowledge::reserved_since;
-use crate::lint::finding::Edit;
-use crate::lint::unit::Unit;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
-use crate::sql::ServerVersion;
+use crate::lint::context::OLDEST;
+use crate::lint::{Edit, Group, Rule, Script, Severity, Sink, Unit};
 
-pub(super) const RULE: Rule = Rule {
-    id: "reserved-word",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/reserved-word.md"),
-    check: Some(check),
-};
-
-/// The oldest series that is still maintained.
-const OLDEST: ServerVersion = ServerVersion::new(10, 6, 0);
+pub(super) const RULE: Rule = Rule::new("reserved-word", Group::Migration, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/reserved-word.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -59,6 +49,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
     }
     let Some(since) = reserved_since(&name.value) else { return };
     let upper = name.value.to_ascii_uppercase();
+    let series = format!("{}.{}", since.major, since.minor);
     let (severity, message) = match script.context.version {
         Some(version) if version >= since => (
             Severity::Error,
@@ -66,10 +57,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
         ),
         Some(_) => (
             Severity::Info,
-            format!(
-                "{upper} becomes a reserved word in MariaDB {}.{}; then this is a syntax error.",
-                since.major, since.minor
-            ),
+            format!("{upper} becomes a reserved word in MariaDB {series}; then this is a syntax error."),
         ),
         None if since <= OLDEST => (
             Severity::Error,
@@ -77,10 +65,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
         ),
         None => (
             Severity::Warning,
-            format!(
-                "{upper} is a reserved word since MariaDB {}.{}; there this is a syntax error.",
-                since.major, since.minor
-            ),
+            format!("{upper} is a reserved word since MariaDB {series}; there this is a syntax error."),
         ),
     };
     let range = unit.range(name.span);

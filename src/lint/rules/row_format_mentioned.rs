@@ -1,17 +1,12 @@
 //! ROW_FORMAT and KEY_BLOCK_SIZE in ALTER TABLE.
 
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "row-format-mentioned",
-    group: Group::Stall,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/row-format-mentioned.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("row-format-mentioned", Group::Stall, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/row-format-mentioned.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -40,8 +35,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             ),
         };
         sink.report(unit.range(option.span), message)
-            .severity(wait.severity)
-            .about(Problem::Stall)
+            .stalls(wait)
             .help("Leave it out unless the format is to change; then change it with `schema apply`, node by node.");
     }
 }

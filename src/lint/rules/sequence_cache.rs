@@ -5,15 +5,9 @@ use crate::ddl::shared_cache;
 use crate::lint::{Group, Rule, Script, Severity, Sink};
 use crate::sql::Span;
 
-pub(super) const RULE: Rule = Rule {
-    id: "sequence-cache",
-    group: Group::Galera,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/sequence-cache.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("sequence-cache", Group::Galera, Severity::Warning)
+    .page(include_str!("../../../docs/rules/sequence-cache.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -21,22 +15,15 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let span = |span: Option<Span>| span.map_or_else(|| unit.head(), |span| unit.range(span));
         if let Some(refusal) = unit.refusals.iter().find(|refusal| refusal.code == "sequence-cache") {
             // Other versions do not look at it.
-            let sure = script.context.version.is_some();
-            sink.report(span(refusal.span), refusal.text.clone()).severity(if sure {
-                Severity::Error
-            } else {
-                Severity::Warning
-            });
+            let severity = if script.context.version.is_some() { Severity::Error } else { Severity::Warning };
+            sink.report(span(refusal.span), refusal.text.clone()).severity(severity);
         } else if unit.ast.kind == Kind::CreateSequence
             && !sequence.temporary
             && let Some(place) = shared_cache(sequence)
         {
             let name = unit.quoted(&sequence.sequence);
-            sink.report(
-                span(place),
-                format!("Each node caches values of {name} for itself, and gives them out twice."),
-            )
-            .help("INCREMENT BY 0, which keeps the nodes apart, or NOCACHE.");
+            let message = format!("Each node caches values of {name} for itself, and gives them out twice.");
+            sink.report(span(place), message).help("INCREMENT BY 0, which keeps the nodes apart, or NOCACHE.");
         }
     }
 }

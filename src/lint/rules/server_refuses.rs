@@ -7,15 +7,10 @@ use crate::lint::unit::Trust;
 use crate::lint::{Cost, Group, Rule, Script, Severity, Sink, Unit, Wait};
 use crate::plan::Job;
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "server-refuses",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/server-refuses.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/server-refuses.md"))
+    .check(check);
 
 /// Kinds of refusals that have rules of their own.
 const ELSEWHERE: &[&str] = &["not-in-version", "reserved-word", "sequence-cache"];
@@ -51,12 +46,9 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 /// An ALGORITHM or a LOCK that the table does not allow.
 fn way(script: &Script<'_>, unit: &Unit<'_>, cost: &Cost, sink: &mut Sink) {
     let Some(reason) = cost.reasons.iter().find(|reason| reason.code == "refused-by-server") else { return };
-    let report = sink.report(unit.head(), reason.text.clone()).severity(if cost.known {
-        Severity::Error
-    } else {
-        Severity::Warning
-    });
-    if let Some(cheaper) = script.cheaper(unit) {
+    let severity = if cost.known { Severity::Error } else { Severity::Warning };
+    let report = sink.report(unit.head(), reason.text.clone()).severity(severity);
+    if let Some(cheaper) = unit.cheaper() {
         report.help("This is cheaper:").instead(Some(cheaper.text()));
     } else if let Some(wait) = Wait::of(&Job::usual(cost.algorithm), script.size(unit)) {
         report.help(format!(

@@ -1,18 +1,13 @@
 //! Clauses that copy the table whatever ALGORITHM says.
 
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink};
 use crate::sql::ServerVersion;
 
-pub(super) const RULE: Rule = Rule {
-    id: "silent-copy",
-    group: Group::Stall,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/silent-copy.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("silent-copy", Group::Stall, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/silent-copy.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -53,8 +48,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             (false, _) => format!("{what} copies {table} row by row while every write of the cluster waits. {wait}"),
         };
         sink.report(unit.range(clause.span), message)
-            .severity(wait.severity)
-            .about(Problem::Stall)
+            .stalls(wait)
             .help("Run it with `schema apply`, which changes one node after the other where that is safe.");
     }
 }

@@ -1,16 +1,11 @@
 //! Clauses that cost more together than apart.
 
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Rule, Script, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule {
-    id: "split-alter",
-    group: Group::Stall,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/split-alter.md"),
-    check: Some(check),
-};
+pub(in crate::lint) const RULE: Rule = Rule::new("split-alter", Group::Stall, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/split-alter.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter) in script.alters() {
@@ -18,20 +13,17 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         }
         let Some(wait) = script.wait(unit) else { continue };
-        let Some(cheaper) = script.cheaper(unit).filter(|cheaper| cheaper.statements.len() > 1) else { continue };
-        sink.report(
-            unit.head(),
-            format!(
-                "The clauses of this statement cost more together than apart: {} is rebuilt while every write of the \
-                 cluster waits. {wait}",
-                unit.quoted(&alter.table)
-            ),
-        )
-        .severity(wait.severity)
-        .about(Problem::Stall)
-        .help("Write them as statements of their own.")
-        .fix(script.replace(unit, &cheaper))
-        .instead(Some(cheaper.text()));
+        let Some(cheaper) = unit.cheaper().filter(|cheaper| cheaper.statements.len() > 1) else { continue };
+        let message = format!(
+            "The clauses of this statement cost more together than apart: {} is rebuilt while every write of the \
+             cluster waits. {wait}",
+            unit.quoted(&alter.table)
+        );
+        sink.report(unit.head(), message)
+            .stalls(wait)
+            .help("Write them as statements of their own.")
+            .fix(script.replace(unit, &cheaper))
+            .instead(Some(cheaper.text()));
     }
 }
 

@@ -4,20 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::ddl::ast::{Body, Ident, Kind, ObjectName, Operation};
-use crate::lint::unit::Unit;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
 use crate::plan::facts::TableName;
 use crate::queries::{Finder, Known, Thing, Use, Wanted, lower};
 
-pub(super) const RULE: Rule = Rule {
-    id: "still-used",
-    group: Group::Compatibility,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/still-used.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("still-used", Group::Compatibility, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/still-used.md"))
+    .check(check);
 
 /// Something that a statement takes away from under its name.
 struct Gone<'u> {
@@ -40,15 +34,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 home.map_or_else(|| databases.iter().copied().chain([""]).collect(), |home| vec![home]);
             let table = |database: &&str| lower(&TableName::new(*database, &gone.table.name.value));
             let wanted: Vec<Wanted> = places.iter().map(|place| gone.thing(&table(place))).collect();
-            let columns =
-                script.definition(unit).map(|table| table.columns.iter().map(|column| column.name.to_lowercase()));
-            let known: Known = match columns {
-                Some(columns) => {
-                    let columns: BTreeSet<String> = columns.collect();
-                    places.iter().map(|place| (table(place), columns.clone())).collect()
-                }
-                None => Known::new(),
-            };
+            let mut known = Known::new();
+            if let Some(before) = &unit.before {
+                let columns: BTreeSet<String> =
+                    before.columns.iter().map(|column| column.name.to_lowercase()).collect();
+                known.extend(places.iter().map(|place| (table(place), columns.clone())));
+            }
             let mut finder = Finder::new(&wanted, &known, unit.dialect, places.last().copied().unwrap_or_default());
             queries.iter().for_each(|(seen, source)| finder.look(seen, source));
             let found: Vec<_> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
@@ -92,10 +83,7 @@ impl Gone<'_> {
 
 /// What a statement takes away that was there before the file, and that no later statement gives back.
 fn gone<'u>(script: &Script<'_>, unit: &'u Unit<'_>) -> Vec<Gone<'u>> {
-    let made_again = |name: &ObjectName| {
-        [Deed::MakesTable, Deed::MakesView].iter().any(|deed| script.done_after(unit, *deed, &name.name))
-    };
-    let stays = |name: &ObjectName| script.is_new(unit, name) || made_again(name);
+    let stays = |name: &ObjectName| script.is_new(unit, name) || script.is_made_again(unit, name);
     let table = |table: &'u ObjectName, place: Range<usize>| Gone { place, table, member: None };
     match &unit.ast.body {
         Body::AlterTable(alter) if !script.is_new(unit, &alter.table) => {
@@ -113,7 +101,7 @@ fn gone<'u>(script: &Script<'_>, unit: &'u Unit<'_>) -> Vec<Gone<'u>> {
                         Some(("column", old))
                     }
                     Operation::DropKey { name, .. } | Operation::RenameKey { from: name, .. } => Some(("index", name)),
-                    Operation::RenameTable(_) if !made_again(&alter.table) => None,
+                    Operation::RenameTable(_) if !script.is_made_again(unit, &alter.table) => None,
                     _ => return None,
                 };
                 Some(Gone { place: unit.range(clause.span), table: &alter.table, member })

@@ -3,15 +3,9 @@
 use crate::ddl::ast::Kind;
 use crate::lint::{Deed, Group, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "trigger-or-event",
-    group: Group::Galera,
-    severity: Severity::Info,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/trigger-or-event.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("trigger-or-event", Group::Galera, Severity::Info)
+    .page(include_str!("../../../docs/rules/trigger-or-event.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for unit in &script.units {
@@ -22,24 +16,19 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 if tokens[..body].iter().any(|token| token.is_word(unit.sql, "DISABLE")) {
                     continue;
                 }
-                sink.report(
-                    unit.head(),
-                    "The event runs only on the node where it is created: the others hold it as SLAVESIDE_DISABLED. While that \
-                     node is down, no node runs it.",
-                )
-                .help("Schedule the work outside of the cluster, or watch that one node runs it: ALTER EVENT .. ENABLE moves it.");
+                let message = "The event runs only on the node where it is created: the others hold it as SLAVESIDE_DISABLED. While that \
+                 node is down, no node runs it.";
+                sink.report(unit.head(), message)
+                    .help("Schedule the work outside of the cluster, or watch that one node runs it: ALTER EVENT .. ENABLE moves it.");
             }
             Kind::CreateTrigger => {
                 let Some(name) = unit.ast.objects.first() else { continue };
                 if script.done_before(unit, Deed::DropsTrigger, &name.name) {
-                    sink.report(
-                        unit.head(),
-                        format!(
-                            "Between DROP TRIGGER and this statement rows are written without {}.",
-                            unit.quoted(name)
-                        ),
-                    )
-                    .help("CREATE OR REPLACE TRIGGER leaves no gap.");
+                    let message = format!(
+                        "Between DROP TRIGGER and this statement rows are written without {}.",
+                        unit.quoted(name)
+                    );
+                    sink.report(unit.head(), message).help("CREATE OR REPLACE TRIGGER leaves no gap.");
                 }
             }
             _ => {}

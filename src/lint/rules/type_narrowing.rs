@@ -4,15 +4,10 @@ use crate::ddl::model::{ColumnType, bytes_per_character};
 use crate::ddl::{Fit, fit};
 use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
 
-pub(super) const RULE: Rule = Rule {
-    id: "type-narrowing",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/type-narrowing.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("type-narrowing", Group::Data, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/type-narrowing.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -34,24 +29,21 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             let codes = ["too-long", "out-of-range"];
             let question = codes.iter().find_map(|code| script.ask(unit, Some(clause), code));
             if let Some((from, to)) = only_longer(&before.data_type, &after.data_type) {
-                sink.report(
-                    unit.range(column.data_type.span),
-                    format!(
-                        "Letters of `{}` of {} may take more bytes in {to} than in {from}: the statement fails if a value no longer \
-                         fits into {}.",
-                        old.value,
-                        unit.quoted(&alter.table),
-                        after.data_type
-                    ),
-                )
-                .severity(Severity::Info)
-                .column(&old.value)
-                .asks(question);
+                let message = format!(
+                    "Letters of `{}` of {} may take more bytes in {to} than in {from}: the statement fails if a value no longer \
+                     fits into {}.",
+                    old.value,
+                    unit.quoted(&alter.table),
+                    after.data_type
+                );
+                sink.report(unit.range(column.data_type.span), message)
+                    .severity(Severity::Info)
+                    .column(&old.value)
+                    .asks(question);
                 continue;
             }
-            let wait = script.wait(unit).map_or(String::new(), |wait| {
-                format!(" The server copies the table first, while every write of the cluster waits. {wait}")
-            });
+            let wait =
+                script.wait_text(unit, "The server copies the table first, while every write of the cluster waits.");
             // If the types print the same, their character sets differ.
             let (old_type, new_type) = (&before.data_type, &after.data_type);
             let same = old_type.to_string() == new_type.to_string() && old_type.charset != new_type.charset;
@@ -66,20 +58,18 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 Fit::Cut => "values may be rounded or cut without an error",
                 _ => "the statement fails at the first one that does not fit; without strict mode the value is cut",
             };
-            sink.report(
-                unit.range(column.data_type.span),
-                format!(
-                    "`{}` of {} goes from {} to {}, which does not hold all its values: {happens}.{wait}",
-                    old.value,
-                    unit.quoted(&alter.table),
-                    called(old_type),
-                    called(new_type)
-                ),
-            )
-            .tells(Problem::Stall)
-            .column(&old.value)
-            .help("Add a new column and move the values in batches, or make sure that all values fit.")
-            .asks(question.filter(|_| !numbered));
+            let message = format!(
+                "`{}` of {} goes from {} to {}, which does not hold all its values: {happens}.{wait}",
+                old.value,
+                unit.quoted(&alter.table),
+                called(old_type),
+                called(new_type)
+            );
+            sink.report(unit.range(column.data_type.span), message)
+                .tells(Problem::Stall)
+                .column(&old.value)
+                .help("Add a new column and move the values in batches, or make sure that all values fit.")
+                .asks(question.filter(|_| !numbered));
         }
     }
 }

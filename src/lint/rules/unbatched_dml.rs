@@ -3,20 +3,13 @@
 use super::non_innodb_engine::is_local;
 use crate::ddl::ast::Ident;
 use crate::ddl::knowledge::features;
-use crate::lint::dml::Reach;
-use crate::lint::unit::Verb;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, Problem, Reach, Rule, Script, Severity, Sink, Verb};
 use crate::plan::thousands;
 
-pub(super) const RULE: Rule = Rule {
-    id: "unbatched-dml",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/unbatched-dml.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("unbatched-dml", Group::Data, Severity::Warning)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/unbatched-dml.md"))
+    .check(check);
 
 /// Up to this many rows one transaction is no burden.
 const FEW_ROWS: u64 = 10_000;
@@ -36,13 +29,13 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 thousands(FEW_ROWS)
             );
             let help = "Load files of some thousand rows each.";
-            sink.report(unit.whole().start..unit.range(table.span()).end, text).severity(Severity::Info).help(help);
+            sink.report(unit.up_to(table.span()), text).severity(Severity::Info).help(help);
         }
         let Some(dml) = unit.dml() else { continue };
         let holds = |table: &_, name: &Ident, value: Option<&str>| script.began_with(unit, table, name, value);
         let Some((reach, tables)) = unit.reach(dml, &holds) else { continue };
         // Rows of such a table are in no write set.
-        if script.definition(unit).is_some_and(is_local) {
+        if unit.before.as_deref().is_some_and(is_local) {
             continue;
         }
         // What is read decides how much an INSERT writes, also into a table that is new.
@@ -93,14 +86,13 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Some(rows) => format!(" There may be {} of them.", thousands(rows)),
             None => format!(" That matters from about {} rows on.", thousands(FEW_ROWS)),
         };
-        sink.report(
-            unit.whole().start..unit.range(dml.table.span()).end,
-            format!("{does} in one write set. While the other nodes apply it, flow control stops all writers.{size}"),
-        )
-        .severity(severity)
-        // Batches cannot stay in the file.
-        .tells(Problem::HalfDone)
-        .help("Go along the primary key in batches of some thousand rows, each in a transaction of its own.");
+        let message =
+            format!("{does} in one write set. While the other nodes apply it, flow control stops all writers.{size}");
+        sink.report(unit.up_to(dml.table.span()), message)
+            .severity(severity)
+            // Batches cannot stay in the file.
+            .tells(Problem::HalfDone)
+            .help("Go along the primary key in batches of some thousand rows, each in a transaction of its own.");
     }
 }
 

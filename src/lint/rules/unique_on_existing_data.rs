@@ -5,20 +5,14 @@ use super::join_alters::with_key_dropped;
 use crate::ddl::Moves;
 use crate::ddl::ast::{Body, Clause, ColumnKey, Ident, KeyType, ObjectName, Operation};
 use crate::ddl::model::same_name;
-use crate::lint::ask::Question;
+use crate::lint::clauses::{adds_primary_key, defined_column};
 use crate::lint::unit::{Unit, quoted};
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Deed, Group, Problem, Question, Rule, Script, Severity, Sink};
 use crate::sql::{Span, quote_name};
 
-pub(super) const RULE: Rule = Rule {
-    id: "unique-on-existing-data",
-    group: Group::Data,
-    severity: Severity::Warning,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/unique-on-existing-data.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("unique-on-existing-data", Group::Data, Severity::Warning)
+    .page(include_str!("../../../docs/rules/unique-on-existing-data.md"))
+    .check(check);
 
 /// A key that allows no duplicates.
 struct Unique<'a> {
@@ -51,14 +45,11 @@ fn added<'u>(unit: &'u Unit<'_>) -> Vec<Unique<'u>> {
                     Operation::AddKey(key) if unique(key.key_type) => {
                         (key.span, key.parts.iter().map(|part| &part.column).collect())
                     }
-                    Operation::AddColumn { column, .. }
-                    | Operation::ModifyColumn { column, .. }
-                    | Operation::ChangeColumn { column, .. }
-                        if column.key == Some(ColumnKey::Unique) =>
-                    {
+                    operation => {
+                        let column =
+                            defined_column(operation).filter(|column| column.key == Some(ColumnKey::Unique))?;
                         (column.span, vec![&column.name])
                     }
-                    _ => return None,
                 };
                 Some(Unique { table: &alter.table, clause: Some(clause), span, columns })
             };
@@ -74,9 +65,7 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     let columns: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
     let columns = columns.join(", ");
     // A primary key makes its columns NOT NULL.
-    let is_primary = key
-        .clause
-        .is_some_and(|clause| matches!(&clause.operation, Operation::AddKey(key) if key.key_type == KeyType::Primary));
+    let is_primary = key.clause.is_some_and(|clause| adds_primary_key(&clause.operation));
     let mut nulls = is_primary.then(|| script.ask(unit, key.clause, "nulls")).flatten();
     if let Some(Question { sql: sql @ None, .. }) = &mut nulls {
         let empty: Vec<String> =
@@ -87,19 +76,13 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     let ignore = matches!(&unit.ast.body, Body::AlterTable(alter) if alter.ignore);
     let widens = question.widens && !ignore && nulls.is_none();
     let (severity, message) = if ignore {
-        (
-            Severity::Error,
-            format!(
-                "Where rows of {table} agree in ({columns}), all but one are dropped, and each node chooses which."
-            ),
-        )
+        let message = format!(
+            "Where rows of {table} agree in ({columns}), all but one are dropped, and each node chooses which."
+        );
+        (Severity::Error, message)
     } else if widens {
-        (
-            Severity::Info,
-            format!(
-                "The statement fails if two rows of {table} agree in ({columns}). They cannot if today's primary key has no other columns."
-            ),
-        )
+        let unless = "They cannot if today's primary key has no other columns.";
+        (Severity::Info, format!("The statement fails if two rows of {table} agree in ({columns}). {unless}"))
     } else {
         let wait = script.wait(unit).map_or(String::new(), |wait| {
             let work = match script.cost(unit).map(|cost| cost.moves) {
@@ -147,7 +130,7 @@ fn replaces<'u>(unit: &Unit<'_>, key: &Unique<'u>) -> Option<&'u Ident> {
     let Operation::AddKey(new) = &key.clause?.operation else { return None };
     let name = new.written_name().filter(|_| unit.before.is_none())?;
     let drops = |operation: &Operation| matches!(operation, Operation::DropKey { name: old, .. } if same_name(&old.value, &name.value));
-    unit.ast.operations().into_iter().any(drops).then_some(name)
+    unit.operations().any(drops).then_some(name)
 }
 
 #[cfg(test)]

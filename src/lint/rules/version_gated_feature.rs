@@ -3,21 +3,14 @@
 use super::known_server_bug::named;
 use crate::ddl::ast::{Body, KeyDef, Operation};
 use crate::ddl::knowledge::{Feature, features};
+use crate::lint::context::OLDEST;
 use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
-pub(super) const RULE: Rule = Rule {
-    id: "version-gated-feature",
-    group: Group::Migration,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: true,
-    page: include_str!("../../../docs/rules/version-gated-feature.md"),
-    check: Some(check),
-};
-
-/// The oldest series that is still maintained: what it has, everybody has.
-const OLDEST: ServerVersion = ServerVersion::new(10, 6, 0);
+pub(super) const RULE: Rule = Rule::new("version-gated-feature", Group::Migration, Severity::Error)
+    .needs_context()
+    .page(include_str!("../../../docs/rules/version-gated-feature.md"))
+    .check(check);
 
 /// The first stable release of a series has at most this number.
 const STABLE: u16 = 4;
@@ -53,12 +46,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 }
                 None if since > OLDEST => {
                     let keep = if unit.dml().is_some() { "" } else { " and keep another schema" };
-                    sink.report(
-                        range,
-                        format!("{name} needs MariaDB {since}; older nodes of the cluster fail here{keep}."),
-                    )
-                    .severity(Severity::Warning)
-                    .help("--server-version says for which version the files are.");
+                    let message = format!("{name} needs MariaDB {since}; older nodes of the cluster fail here{keep}.");
+                    sink.report(range, message)
+                        .severity(Severity::Warning)
+                        .help("--server-version says for which version the files are.");
                 }
                 _ => {}
             }

@@ -1,20 +1,15 @@
 //! New columns whose default is recomputed for each row.
 
-use crate::ddl::ast::{AlterTable, ColumnDef, ColumnKey, DefaultValue, KeyType, Operation};
+use crate::ddl::ast::{AlterTable, ColumnDef, ColumnKey, DefaultValue, Operation};
 use crate::ddl::{own_values, reads_fraction};
+use crate::lint::clauses::{adds_primary_key, drops_primary_key};
 use crate::lint::unit::quoted;
 use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
 use crate::sql::Span;
 
-pub(super) const RULE: Rule = Rule {
-    id: "volatile-default",
-    group: Group::Data,
-    severity: Severity::Error,
-    on_the_way_down: false,
-    needs_context: false,
-    page: include_str!("../../../docs/rules/volatile-default.md"),
-    check: Some(check),
-};
+pub(super) const RULE: Rule = Rule::new("volatile-default", Group::Data, Severity::Error)
+    .page(include_str!("../../../docs/rules/volatile-default.md"))
+    .check(check);
 
 fn check(script: &Script<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in script.clauses() {
@@ -23,21 +18,17 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let table = unit.quoted(&alter.table);
         let own = || own_values(&unit.ast, unit.sql, unit.before.as_ref()?, unit.after.as_ref()?, unit.dialect);
         let differs = |sink: &mut Sink, span: Span, severity: Severity| {
-            let wait = script.wait(unit).map_or(String::new(), |wait| {
-                format!(" For this the table is rebuilt while every write of the cluster waits. {wait}")
-            });
+            let wait = script.wait_text(unit, "For this the table is rebuilt while every write of the cluster waits.");
             let instead = own().and_then(|own| own.instead);
-            sink.report(
-                unit.range(span),
-                format!(
-                    "Each node computes {name} for the existing rows of {table} by itself, so the rows differ from node to node, and \
-                     nothing reports it.{wait}"
-                ),
-            )
-            .severity(severity)
-            .tells(Problem::Stall)
-            .help("Run it with `schema apply`, which gives all nodes the same values, or in these steps.")
-            .instead(instead.map(|alike| alike.statements.join(";\n") + ";"));
+            let message = format!(
+                "Each node computes {name} for the existing rows of {table} by itself, so the rows differ from node to node, and \
+                 nothing reports it.{wait}"
+            );
+            sink.report(unit.range(span), message)
+                .severity(severity)
+                .tells(Problem::Stall)
+                .help("Run it with `schema apply`, which gives all nodes the same values, or in these steps.")
+                .instead(instead.map(|alike| alike.statements.join(";\n") + ";"));
         };
         match &column.default {
             Some(DefaultValue::Now(expr))
@@ -48,16 +39,14 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             // In total order isolation every node takes the time of the statement, in whole seconds.
             Some(DefaultValue::Now(_)) if script.wait(unit).is_none() => {}
             Some(DefaultValue::Now(expr)) => {
-                sink.report(
-                    unit.range(expr.span),
-                    format!(
-                        "Existing rows of {table} get the time of the change in {name}. If the change rolls node by node, each node \
-                         has another time."
-                    ),
-                )
-                .severity(Severity::Info)
-                .about(Problem::Roll)
-                .help("Add the column with a constant or NULL, and set this default in a second statement.");
+                let message = format!(
+                    "Existing rows of {table} get the time of the change in {name}. If the change rolls node by node, each node \
+                     has another time."
+                );
+                sink.report(unit.range(expr.span), message)
+                    .severity(Severity::Info)
+                    .about(Problem::Roll)
+                    .help("Add the column with a constant or NULL, and set this default in a second statement.");
             }
             Some(DefaultValue::Expression(expr)) if expr.facts.is_volatile() => {
                 let severity = if expr.facts.is_moment() { Severity::Warning } else { Severity::Error };
@@ -81,11 +70,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 
 /// Whether the column gets the primary key of a table that has none.
 fn makes_the_first_key(alter: &AlterTable, column: &ColumnDef) -> bool {
-    let makes = column.key == Some(ColumnKey::Primary)
-        || alter
-            .operations()
-            .any(|operation| matches!(operation, Operation::AddKey(key) if key.key_type == KeyType::Primary));
-    makes && !alter.operations().any(|operation| matches!(operation, Operation::DropPrimaryKey { .. }))
+    let makes = column.key == Some(ColumnKey::Primary) || alter.operations().any(adds_primary_key);
+    makes && !alter.operations().any(drops_primary_key)
 }
 
 #[cfg(test)]
