@@ -80,33 +80,33 @@ fn fold_ways_back(files: &mut [LintedFile]) {
         return;
     }
     let version = |file: &LintedFile| version_of(&file.path).unwrap_or_else(|| file.path.clone());
-    let mut said: HashMap<(String, &'static str, String), (Severity, Option<u64>)> = HashMap::default();
+    let mut reported: HashMap<(String, &'static str, String), (Severity, Option<u64>)> = HashMap::default();
     for file in &*files {
         let version = version(file);
         for finding in file.findings.iter().filter(|finding| !finding.back) {
             for table in finding.tables().flatten() {
-                let worst = said.entry((version.clone(), finding.rule, table.to_owned())).or_default();
+                let worst = reported.entry((version.clone(), finding.rule, table.to_owned())).or_default();
                 *worst = (finding.severity.max(worst.0), finding.waits.max(worst.1));
             }
         }
     }
     for file in files {
         let version = version(file);
-        let is_said = |finding: &Finding, table: Option<&str>| {
+        let is_reported = |finding: &Finding, table: Option<&str>| {
             let matter = table.map(|table| (version.clone(), finding.rule, table.to_owned()));
-            let worst = matter.and_then(|matter| said.get(&matter));
+            let worst = matter.and_then(|matter| reported.get(&matter));
             worst.is_some_and(|(severity, waits)| *severity >= finding.severity && *waits >= finding.waits)
         };
         file.findings.retain(|finding| {
             let only_waits = finding.rule != CLUSTER_STALL.id || finding.waits.is_some();
             let plain = finding.back && finding.instead.is_none() && finding.asks.is_empty() && only_waits;
-            !plain || !finding.tables().all(|table| is_said(finding, table))
+            !plain || !finding.tables().all(|table| is_reported(finding, table))
         });
     }
 }
 
-/// In so many files a word of another database is no slip of the pen: something puts another one in its place.
-const A_HABIT: usize = 3;
+/// In so many files a word of another database is no typing error: something puts another one in its place.
+const MANY_FILES: usize = 3;
 
 /// A word of another database in file after file has run all the same: the program that sends the files changes it.
 fn replaced_on_the_way(files: &mut [LintedFile]) {
@@ -116,7 +116,7 @@ fn replaced_on_the_way(files: &mut [LintedFile]) {
         let words: HashSet<&str> = file.findings.iter().filter_map(foreign).collect();
         words.into_iter().for_each(|word| *seen.entry(word).or_default() += 1);
     }
-    seen.retain(|_, files| *files >= A_HABIT);
+    seen.retain(|_, files| *files >= MANY_FILES);
     if seen.is_empty() {
         return;
     }
@@ -153,15 +153,16 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
     let mut order: Vec<usize> = (0..files.len()).rev().collect();
     order.sort_by_key(|number| !versioned[*number]);
     // Where each matter is reported.
-    let mut said: HashMap<Matter, (usize, usize)> = HashMap::default();
+    let mut reported: HashMap<FindingKey, (usize, usize)> = HashMap::default();
     for number in order {
         let file = &files[number];
         // What is repeated after all versions runs again.
         let may_repeat = versioned[number] || stands_alone(&file.path);
-        let is_said = |matter: &Matter| said.get(matter).copied().filter(|_| may_repeat || matter.3.is_empty());
-        let matters: Vec<Vec<Matter>> = file.findings.iter().map(|finding| matters(file, finding)).collect();
+        let is_reported =
+            |matter: &FindingKey| reported.get(matter).copied().filter(|_| may_repeat || matter.3.is_empty());
+        let matters: Vec<Vec<FindingKey>> = file.findings.iter().map(|finding| matters(file, finding)).collect();
         // Looked up before its own are added: twice in one file are two.
-        let homes = matters.iter().map(|all| all.iter().map(is_said).collect::<Option<Vec<_>>>()?.first().copied());
+        let homes = matters.iter().map(|all| all.iter().map(is_reported).collect::<Option<Vec<_>>>()?.first().copied());
         let homes: Vec<Option<(usize, usize)>> = homes.collect();
         let prints = if homes.iter().any(Option::is_some) { fingerprints(file) } else { Vec::new() };
         let path = file.path.clone();
@@ -175,7 +176,7 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
             }
             // Two files without versions may belong to two projects.
             for matter in matters[at].iter().filter(|matter| matter.3.is_empty() || versioned[number]) {
-                said.entry(matter.clone()).or_insert((number, kept.len()));
+                reported.entry(matter.clone()).or_insert((number, kept.len()));
             }
             kept.push(finding);
         }
@@ -187,19 +188,19 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
 
 /// What a finding says of one place: its rule, whether it is about a way back, the table, and the words that it is about; none where the same
 /// is to be said of every file.
-type Matter = (&'static str, bool, String, String);
+type FindingKey = (&'static str, bool, String, String);
 
 /// Each place of a finding.
-fn matters(file: &LintedFile, finding: &Finding) -> Vec<Matter> {
+fn matters(file: &LintedFile, finding: &Finding) -> Vec<FindingKey> {
     let once = ONCE.iter().any(|(rule, severity)| rule.id == finding.rule && *severity == finding.severity)
         || finding.depends && finding.severity == Severity::Info;
     if once {
         return vec![(finding.rule, false, String::new(), String::new())];
     }
     // What MariaDB lacks it lacks in all migrations.
-    let said = finding.message.split(" The same ").next().unwrap_or_default();
-    if said.starts_with("MariaDB has no ") && !finding.back {
-        return vec![(finding.rule, false, String::new(), said.to_owned())];
+    let own = finding.message.split(" The same ").next().unwrap_or_default();
+    if own.starts_with("MariaDB has no ") && !finding.back {
+        return vec![(finding.rule, false, String::new(), own.to_owned())];
     }
     let matter = |(span, table): (&Range<usize>, Option<&str>)| {
         let words: Vec<&str> = file.text.get(span.clone()).unwrap_or_default().split_whitespace().collect();

@@ -14,7 +14,7 @@ const MOST: usize = 32;
 
 /// Rows that would make a statement fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct DataQuery {
     /// The query that finds some of them; `None` where they cannot be asked for.
     pub sql: Option<String>,
     /// The file changes the columns or the rows that are asked for, so the answer only counts after that.
@@ -25,7 +25,7 @@ pub struct Question {
 }
 
 /// What to do about rows that would make statements fail. It ends with the queries.
-pub(super) fn advice(questions: &[Question]) -> String {
+pub(super) fn advice(questions: &[DataQuery]) -> String {
     let mut queries: Vec<&str> = Vec::new();
     for sql in questions.iter().filter_map(|question| question.sql.as_deref()) {
         if !queries.contains(&sql) {
@@ -52,9 +52,9 @@ pub(super) fn ask(
     clause: Option<&Clause>,
     sql: &str,
     before: Before<'_>,
-) -> Option<Question> {
+) -> Option<DataQuery> {
     if statement.operations().len() > MOST {
-        return Some(Question { sql: None, late: false, widens: false });
+        return Some(DataQuery { sql: None, late: false, widens: false });
     }
     let table = statement.objects.first()?;
     let one = clause.and_then(|clause| alone(statement, clause));
@@ -75,7 +75,7 @@ pub(super) fn ask(
     };
     let found = checks(&applied, applied.before.as_ref());
     let first = found.first()?;
-    // The kindest table shows whether there is anything to ask. It has a key that the real one has not, and knows the names
+    // The best-case table shows whether there is anything to ask. It has a key that the real one has not, and knows the names
     // that columns have today.
     let unknown = before.table.is_none().then(|| {
         // A column's new definition is held against the old one.
@@ -87,7 +87,7 @@ pub(super) fn ask(
     });
     let check = unknown.as_ref().map_or(Some(first), |checks| checks.first());
     let asks = |check: &DataCheck| check.blind.is_none().then(|| check.some());
-    Some(Question { sql: check.and_then(asks), late: false, widens: false })
+    Some(DataQuery { sql: check.and_then(asks), late: false, widens: false })
 }
 
 /// Whether a column has another name before the statement, or is not there.

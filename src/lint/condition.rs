@@ -1,14 +1,14 @@
 //! What the IF before a statement of a procedure says of its table.
 
 use super::inner::By;
-use super::script::Script;
+use super::parsed_file::ParsedFile;
 use super::unit::Unit;
 use crate::sql::{Token, TokenKind, tokens};
 
 /// A condition is looked for in so many bytes before its statement.
 const LONGEST: usize = 1000;
 
-impl Script<'_> {
+impl ParsedFile<'_> {
     /// The type that a column has where the statement runs, by a condition such as
     /// `IF EXISTS (SELECT .. WHERE column_name = 'a' AND data_type = 'text') THEN`. In lower case.
     pub(super) fn required_type(&self, unit: &Unit<'_>, column: &str) -> Option<String> {

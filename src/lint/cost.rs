@@ -1,9 +1,9 @@
 //! What a statement costs the cluster, in the words of the rules.
 //!
-//! Where the table is known the classification is asked. Where it is not, it is asked about the kindest table that the
+//! Where the table is known the classification is asked. Where it is not, it is asked about the best-case table that the
 //! statement fits: an InnoDB table of the columns and keys that the statement names, where each column is what MODIFY
 //! makes of it. What is expensive there is expensive everywhere; what is cheap there may be expensive elsewhere, and is not
-//! accused.
+//! reported.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::sql::quote_name;
 
 /// What the server does when it is left to itself.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Cost {
-    /// On the table that is meant, or on the kindest one that is possible.
+pub struct StatementCost {
+    /// On the table that is meant, or on the best-case one that is possible.
     pub algorithm: Algorithm,
     /// What is read and written for it.
     pub moves: Moves,
@@ -37,7 +37,7 @@ pub struct Cost {
     pub job: Job,
 }
 
-impl Cost {
+impl StatementCost {
     /// Whether every row is rewritten.
     pub(crate) fn is_rebuild(&self) -> bool {
         self.moves == Moves::Rows
@@ -78,7 +78,7 @@ pub(super) struct Before<'a> {
     pub(super) profile: &'a ServerProfile,
 }
 
-/// A statement on its table, or on the kindest one.
+/// A statement on its table, or on the best-case one.
 pub(super) struct Judged {
     pub(super) applied: Applied,
     judgement: Judgement,
@@ -100,10 +100,10 @@ pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>) -> Op
     let database = before.table.and_then(|table| table.database.clone());
     let mut catalog = match before.table {
         Some(table) => Catalog::of(Arc::clone(table), before.profile.settings.clone()),
-        None => kindest(statement, sql, before.columns, &before.profile.settings)?,
+        None => best_case(statement, sql, before.columns, &before.profile.settings)?,
     };
     let applied = catalog.apply(statement, sql, database.as_deref());
-    // A statement that fits no table, or is not understood, is not accused.
+    // A statement that fits no table, or is not understood, is not reported.
     if applied.before.as_ref().is_none_or(|table| table.incomplete) || !applied.problems.is_empty() {
         return None;
     }
@@ -111,14 +111,14 @@ pub(super) fn judged(statement: &Statement, sql: &str, before: Before<'_>) -> Op
     Some(Judged { applied, judgement })
 }
 
-/// Judges a statement on its table, or on the kindest one. `None` where there is no table to work on.
-pub(super) fn cost(statement: &Statement, sql: &str, before: Before<'_>) -> Option<Cost> {
+/// Judges a statement on its table, or on the best-case one. `None` where there is no table to work on.
+pub(super) fn cost(statement: &Statement, sql: &str, before: Before<'_>) -> Option<StatementCost> {
     let Judged { applied, judgement } = judged(statement, sql, before)?;
     let job = Job::of(statement, &applied, &judgement);
     let known = before.table.is_some() && judgement.certain;
     let refused = judgement.refused().is_some();
     let Judgement { algorithm, moves, reasons, .. } = judgement;
-    Some(Cost { algorithm: algorithm?, moves, reasons, known, refused, job })
+    Some(StatementCost { algorithm: algorithm?, moves, reasons, known, refused, job })
 }
 
 /// The statements that are together cheaper than this one.
@@ -191,8 +191,8 @@ pub(super) fn alone(statement: &Statement, clause: &Clause) -> Option<Statement>
     })
 }
 
-/// The kindest table that a statement fits.
-fn kindest(statement: &Statement, sql: &str, earlier: &Earlier, settings: &Settings) -> Option<Catalog> {
+/// The best-case table that a statement fits.
+fn best_case(statement: &Statement, sql: &str, earlier: &Earlier, settings: &Settings) -> Option<Catalog> {
     let name = statement.objects.first()?;
     // What the statement adds is not there yet.
     let added = statement.operations().into_iter().filter_map(|operation| match operation {

@@ -1,7 +1,7 @@
 //! INSERT, UPDATE, DELETE: as much of them as rules need. The classification is about DDL and leaves them alone.
 
 use super::tokens::{by_commas, by_words, closing, find_word};
-use super::unit::{Dml, Unit, Verb};
+use super::unit::{Dml, DmlKind, Unit};
 use crate::ddl::ast::{Body, Ident, Kind, ObjectName};
 use crate::sql::{Lexer, Token, TokenKind};
 
@@ -16,8 +16,12 @@ pub enum Reach {
     All,
 }
 
-const VERBS: &[(&str, Verb)] =
-    &[("INSERT", Verb::Insert), ("REPLACE", Verb::Insert), ("UPDATE", Verb::Update), ("DELETE", Verb::Delete)];
+const VERBS: &[(&str, DmlKind)] = &[
+    ("INSERT", DmlKind::Insert),
+    ("REPLACE", DmlKind::Insert),
+    ("UPDATE", DmlKind::Update),
+    ("DELETE", DmlKind::Delete),
+];
 /// Words between the verb and the table.
 const MODIFIERS: &[&str] = &["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY", "QUICK", "IGNORE", "INTO", "FROM"];
 /// Functions that make one row of many.
@@ -47,7 +51,7 @@ impl Unit<'_> {
             next = rest.next();
         }
         let table = ObjectName { database, name };
-        let several = *verb == Verb::Delete && next.is_some_and(|next| next.is_word(self.sql, "FROM"));
+        let several = *verb == DmlKind::Delete && next.is_some_and(|next| next.is_word(self.sql, "FROM"));
         let table = if several { self.aliased(table, rest) } else { table };
         Some(Dml { verb: *verb, table, next })
     }
@@ -75,12 +79,12 @@ impl Unit<'_> {
         holds: &dyn Fn(&ObjectName, &Ident, Option<&str>) -> bool,
     ) -> Option<(Reach, Vec<ObjectName>)> {
         let text = self.sql;
-        if dml.verb == Verb::Insert && self.lists_rows(dml) {
+        if dml.verb == DmlKind::Insert && self.lists_rows(dml) {
             return None;
         }
         let all = self.tokens();
         let (tables, conditions) = match dml.verb {
-            Verb::Insert => {
+            DmlKind::Insert => {
                 let is = |at: usize, word| all.get(at).is_some_and(|token| token.is_word(text, word));
                 let end = (0..all.len()).find(|at| is(*at, "ON") && is(at + 1, "DUPLICATE"));
                 let query = self.query(&all[..end.unwrap_or(all.len())])?;
@@ -93,12 +97,12 @@ impl Unit<'_> {
                 }
                 rest.split_at(find_word(rest, text, &["WHERE"]))
             }
-            Verb::Update => {
+            DmlKind::Update => {
                 let set = find_word(all, text, &["SET"]);
                 let rest = all.get(set..).unwrap_or_default();
                 (all.get(1..set)?, &rest[find_word(rest, text, &["WHERE"])..])
             }
-            Verb::Delete => {
+            DmlKind::Delete => {
                 let rest = all.get(1..)?;
                 rest.split_at(find_word(rest, text, &["WHERE"]))
             }
@@ -115,7 +119,7 @@ impl Unit<'_> {
         let wheres = conditions.get(1..).unwrap_or_default();
         let names = self.tables_in(tables);
         let holds = &|name: &Ident, value: Option<&str>| names.iter().any(|table| holds(table, name, value));
-        let context = Joined { several: names.len() > 1, holds };
+        let context = ConditionScope { several: names.len() > 1, holds };
         let reach = joins.chain([wheres]).map(|part| self.narrowed(part, &context)).min();
         Some((reach.unwrap_or(Reach::All), names))
     }
@@ -161,9 +165,9 @@ impl Unit<'_> {
     pub fn copies(&self) -> Option<(Reach, Vec<ObjectName>)> {
         let dml = match &self.ast.body {
             Body::CreateTable(create) if create.source.is_some() => {
-                &Dml { verb: Verb::Insert, table: create.table.clone(), next: None }
+                &Dml { verb: DmlKind::Insert, table: create.table.clone(), next: None }
             }
-            _ => self.dml().filter(|dml| dml.verb == Verb::Insert)?,
+            _ => self.dml().filter(|dml| dml.verb == DmlKind::Insert)?,
         };
         self.reach(dml, &|_, _, _| false)
     }
@@ -180,7 +184,7 @@ impl Unit<'_> {
 
     /// What stands between SET and WHERE of an UPDATE.
     fn assignments(&self) -> Option<&[Token]> {
-        self.dml().filter(|dml| dml.verb == Verb::Update)?;
+        self.dml().filter(|dml| dml.verb == DmlKind::Update)?;
         let tokens = self.tokens();
         let set = tokens.get(find_word(tokens, self.sql, &["SET"]) + 1..)?;
         Some(&set[..find_word(set, self.sql, &["WHERE"])])
@@ -202,7 +206,7 @@ impl Unit<'_> {
 
     /// Whether it deletes every row of a table.
     pub(crate) fn deletes_all(&self) -> bool {
-        let delete = self.dml().filter(|dml| dml.verb == Verb::Delete);
+        let delete = self.dml().filter(|dml| dml.verb == DmlKind::Delete);
         let reach = delete.and_then(|delete| self.reach(delete, &|_, _, _| false));
         reach.is_some_and(|(reach, tables)| reach == Reach::All && tables.len() == 1)
     }
@@ -210,7 +214,7 @@ impl Unit<'_> {
     /// The tables whose rows the statement may change.
     pub fn written(&self) -> Vec<ObjectName> {
         match self.dml() {
-            Some(Dml { verb: Verb::Update, .. }) => {
+            Some(Dml { verb: DmlKind::Update, .. }) => {
                 let tokens = self.tokens();
                 let mut tables = self.tables_in(&tokens[..find_word(tokens, self.sql, &["SET"])][1..]);
                 // In a join, only the tables whose columns are set change.
@@ -226,7 +230,7 @@ impl Unit<'_> {
     }
 
     /// How many rows a condition leaves.
-    fn narrowed(&self, condition: &[Token], context: &Joined<'_>) -> Reach {
+    fn narrowed(&self, condition: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.sql;
         if find_word(condition, text, &["XOR"]) < condition.len() {
             return Reach::Some;
@@ -236,7 +240,7 @@ impl Unit<'_> {
     }
 
     /// The same for a part that holds neither AND nor OR.
-    fn leaves(&self, part: &[Token], context: &Joined<'_>) -> Reach {
+    fn leaves(&self, part: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.sql;
         if part.is_empty() {
             return Reach::All;
@@ -308,7 +312,7 @@ impl Unit<'_> {
 }
 
 /// What a condition is about.
-struct Joined<'a> {
+struct ConditionScope<'a> {
     /// There are several tables, which it may join.
     several: bool,
     /// Whether a column has a value in every row.
@@ -327,11 +331,11 @@ impl Dml {
         let lower = table.to_lowercase();
         let short = || unit.sql.len() < 200 && !unit.sql.to_ascii_lowercase().contains("select");
         let sets_version = || match self.verb {
-            Verb::Insert => true,
-            Verb::Update => {
+            DmlKind::Insert => true,
+            DmlKind::Update => {
                 unit.literals().is_some_and(|set| set.iter().all(|(name, _)| last_word(&name.value) == "version"))
             }
-            Verb::Delete => false,
+            DmlKind::Delete => false,
         };
         // `UPDATE jiveVersion SET majorVersion = 2`: a short statement about a table that is called after the application.
         if lower.contains("version") && last_word(table) == "version" && short() && sets_version()

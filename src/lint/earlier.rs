@@ -13,16 +13,16 @@ pub(super) type Earlier = HashMap<String, Arc<str>>;
 
 /// Every column that was written, by tables in lower case, each with its database.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Columns(HashMap<String, HashMap<String, Written>>);
+pub(super) struct EarlierColumns(HashMap<String, HashMap<String, EarlierColumn>>);
 
 #[derive(Clone, Debug)]
-struct Written {
+struct EarlierColumn {
     definition: Arc<str>,
     /// See [`names_charset`].
     charset: bool,
 }
 
-impl Columns {
+impl EarlierColumns {
     /// Follows a statement, and returns the old state of the columns that it redefines. What is known after it depends on
     /// how it comes to run; `None` where its text is not what the server gets.
     pub(super) fn follow(
@@ -90,7 +90,7 @@ impl Columns {
             // ask anything.
             if by == Some(By::Itself) || by.is_some() && old.is_none() && !columns.contains_key(&name) {
                 let definition = definition_text(column, text).into();
-                columns.insert(name, Written { definition, charset: names_charset(column) });
+                columns.insert(name, EarlierColumn { definition, charset: names_charset(column) });
             }
         }
         let renamed = alter.operations().find_map(|operation| match operation {

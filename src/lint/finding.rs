@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::ask::Question;
+use super::ask::DataQuery;
 
 /// How bad a finding is, mildest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ pub enum Problem {
 
 /// Another place of a file of which the same is to be said.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Occurrence {
     /// Its bytes.
     pub span: Range<usize>,
     /// As [`Finding::subject`].
@@ -111,7 +111,7 @@ pub struct Finding {
     /// What to do, in a sentence or two.
     pub help: Option<String>,
     /// Rows that would make the statement fail. What to do about them ends the help.
-    pub asks: Vec<Question>,
+    pub asks: Vec<DataQuery>,
     /// What to write in the place of the statement, ready to be copied.
     pub instead: Option<String>,
     /// The rewrite that `--fix` applies; only present where it is certain to keep the statement's meaning.
@@ -119,7 +119,7 @@ pub struct Finding {
     /// The problem that it is about, where other rules speak of it too.
     pub about: Option<Problem>,
     /// A problem that it mentions along with its own.
-    pub tells: Option<Problem>,
+    pub mentions: Option<Problem>,
     /// Rules that had the same to say about the statement.
     pub beside: Vec<&'static str>,
     /// The column that it is about. The same of several columns of a statement is one finding.
@@ -133,7 +133,7 @@ pub struct Finding {
     /// The word of another database that the server refuses.
     pub foreign: Option<&'static str>,
     /// Other places of the file of which the same is to be said.
-    pub also: Vec<Place>,
+    pub also: Vec<Occurrence>,
     /// Other files that have the same.
     pub elsewhere: Vec<Elsewhere>,
     /// It is about a way back.
@@ -157,8 +157,8 @@ impl Finding {
     }
 
     /// Its own place, and the others, which it no longer has then.
-    pub(super) fn take_places(&mut self) -> impl Iterator<Item = Place> + use<> {
-        let own = Place { span: self.span.clone(), subject: self.subject.clone(), table: self.table.clone() };
+    pub(super) fn take_places(&mut self) -> impl Iterator<Item = Occurrence> + use<> {
+        let own = Occurrence { span: self.span.clone(), subject: self.subject.clone(), table: self.table.clone() };
         std::iter::once(own).chain(std::mem::take(&mut self.also))
     }
 

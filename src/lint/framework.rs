@@ -1,17 +1,17 @@
 //! Tables in which migration frameworks write down what has run.
 
 use super::finding::Finding;
+use super::parsed_file::ParsedFile;
 use super::rule::Group;
 use super::rules::find;
-use super::script::Script;
 use super::unit::Unit;
 use crate::sql::Token;
 
 /// Whether a finding is about a change of such a table: the framework makes it as it needs it, and it stays small. Without a primary key
 /// it is bad for a cluster all the same, and when its rows are lost everything runs again.
-pub(super) fn decides(script: &Script<'_>, finding: &Finding) -> bool {
+pub(super) fn decides(file: &ParsedFile<'_>, finding: &Finding) -> bool {
     let of_a_change = find(finding.rule).is_some_and(|rule| matches!(rule.group, Group::Stall | Group::Compatibility));
-    of_a_change && script.unit_at(finding.span.start).is_some_and(|at| is_its_own(&script.units[at]))
+    of_a_change && file.unit_at(finding.span.start).is_some_and(|at| is_its_own(&file.units[at]))
 }
 
 fn is_its_own(unit: &Unit<'_>) -> bool {

@@ -1,18 +1,18 @@
 //! What a column that the file has added holds in every row: its default.
 
-use super::deeds::Deed;
 use super::dml::Reach;
 use super::inner::By;
-use super::script::Script;
-use super::unit::{Unit, Verb};
+use super::name_changes::NameChange;
+use super::parsed_file::ParsedFile;
+use super::unit::{DmlKind, Unit};
 use crate::ddl::ast::{DefaultValue, Ident, ObjectName, Operation};
 use crate::ddl::model::same_name;
 
-impl Script<'_> {
+impl ParsedFile<'_> {
     /// Whether a column held this value in every row when the file added it, before this statement. `None` stands for NULL.
     pub(super) fn began_with(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident, value: Option<&str>) -> bool {
         match value {
-            None => self.column_before(unit, Deed::MakesNulls, table, &name.value),
+            None => self.column_before(unit, NameChange::MakesNulls, table, &name.value),
             Some(value) => self.added(unit, table, name).is_some_and(|(_, default)| default == value),
         }
     }
@@ -23,7 +23,7 @@ impl Script<'_> {
         for change in self.row_changes(unit, table).rev() {
             let other = &self.units[change.moment.statement];
             let Some(dml) = other.dml() else { continue };
-            if dml.verb == Verb::Insert {
+            if dml.verb == DmlKind::Insert {
                 return false;
             }
             if !change.columns.iter().flatten().any(|column| same_name(column, &name.value)) {

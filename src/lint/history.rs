@@ -5,12 +5,12 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashSet};
 
 use super::context::Context;
-use super::earlier::{Columns, Earlier};
+use super::earlier::{Earlier, EarlierColumns};
 use super::finding::Finding;
-use super::inner::{By, Runs};
+use super::inner::{By, Executed};
 use super::keyless::Keyless;
 use super::listed::Listed;
-use super::piece::Piece;
+use super::piece::SplitMigration;
 use super::unique::{Unique, UniqueKeys};
 use super::unit::Trust;
 use crate::ddl::ast::{Body, Class, KeyType, Kind, ObjectName, Operation, Statement};
@@ -24,17 +24,17 @@ use crate::sql::spliced;
 pub struct History {
     catalog: Catalog,
     /// What is known of other tables.
-    columns: Columns,
+    columns: EarlierColumns,
     unique: UniqueKeys,
     /// Tables, in lower case, whose definition is uncertain: what a server would refuse is not reported for them.
     doubted: HashSet<String>,
     /// Any table may be such a one.
     any_doubted: bool,
     /// What statements have named so far, in lower case, each with its databases.
-    heard: HashMap<String, HashSet<Option<String>>>,
+    named: HashMap<String, HashSet<Option<String>>>,
     /// A file has made a FULLTEXT key or a compressed table: others may have them as well.
     blocks_instant: bool,
-    pub(super) piece: Piece,
+    pub(super) piece: SplitMigration,
     pub(super) listed: Listed,
     pub(super) keyless: Keyless,
     /// Tables, in lower case, that files which are reported on have made or changed.
@@ -42,7 +42,7 @@ pub struct History {
     /// The file is there for its tables only.
     pub(super) silent: bool,
     /// This file, and one before it, has a word of another database that the program replaces which runs the files.
-    slips: (bool, bool),
+    foreign_words: (bool, bool),
     /// Files before this one had a part in it.
     past: bool,
     /// Statements that do not fit what the files before them leave.
@@ -53,7 +53,7 @@ pub struct History {
 
 /// What a statement meets and leaves.
 #[derive(Debug, Default)]
-pub(super) struct Followed {
+pub(super) struct TableEffect {
     pub(super) applied: Applied,
     pub(super) trust: Trust,
     /// Columns of a table that is not known.
@@ -61,12 +61,12 @@ pub(super) struct Followed {
     /// Unique keys of a table that is not known.
     pub(super) unique: Vec<Unique>,
     /// It drops tables that no file before has named.
-    pub(super) unheard: bool,
+    pub(super) never_named: bool,
     /// No statement before it, in files that are reported on, has made or changed its table.
     pub(super) first: bool,
 }
 
-impl From<Applied> for Followed {
+impl From<Applied> for TableEffect {
     fn from(applied: Applied) -> Self {
         Self { applied, ..Self::default() }
     }
@@ -79,18 +79,18 @@ impl History {
         let schema = context.schema.clone().filter(|_| !context.among_others);
         Self {
             catalog: schema.unwrap_or_else(|| Catalog::new(context.settings())),
-            columns: Columns::default(),
+            columns: EarlierColumns::default(),
             unique: UniqueKeys::default(),
             doubted: HashSet::default(),
             any_doubted: false,
-            heard: HashMap::default(),
+            named: HashMap::default(),
             blocks_instant: false,
-            piece: Piece::default(),
+            piece: SplitMigration::default(),
             listed: Listed::default(),
             keyless: Keyless::default(),
             reported: HashSet::default(),
             silent: false,
-            slips: (false, false),
+            foreign_words: (false, false),
             past: false,
             misfits: 0,
             newest: true,
@@ -126,7 +126,7 @@ impl History {
     /// The file is over.
     pub(super) fn end(&mut self) {
         self.past = true;
-        self.slips.1 |= self.slips.0;
+        self.foreign_words.1 |= self.foreign_words.0;
     }
 
     /// Follows a statement on the way up. Without `judged` nothing is said against it.
@@ -134,21 +134,21 @@ impl History {
         &mut self,
         context: &Context,
         ast: &Statement,
-        statement: &Runs<'_>,
+        statement: &Executed<'_>,
         profile: &ServerProfile,
         judged: bool,
-    ) -> Followed {
+    ) -> TableEffect {
         let default = statement.database.as_deref();
         let database = |name: &ObjectName| name.database_or(default).map(str::to_lowercase);
-        let unheard = context.among_others && ast.kind == Kind::DropTable && {
+        let never_named = context.among_others && ast.kind == Kind::DropTable && {
             let known = |name: &ObjectName| self.catalog.table(name.database_or(default), &name.name.value);
             // Without a database it may be any.
-            let heard = |name: &ObjectName| {
-                let databases = self.heard.get(&name.name.value.to_lowercase());
+            let named = |name: &ObjectName| {
+                let databases = self.named.get(&name.name.value.to_lowercase());
                 let own = database(name);
                 databases.is_some_and(|all| own.is_none() || all.contains(&None) || all.contains(&own))
             };
-            ast.objects.iter().all(|name| known(name) == Lookup::Unknown && !heard(name))
+            ast.objects.iter().all(|name| known(name) == Lookup::Unknown && !named(name))
         };
         self.piece.follow(ast);
         if ast.kind.class() == Class::Ddl && !self.blocks_instant {
@@ -157,7 +157,7 @@ impl History {
         }
         if ast.kind.class() == Class::Ddl && ast.kind != Kind::DropTable {
             for name in &ast.objects {
-                self.heard.entry(name.name.value.to_lowercase()).or_default().insert(database(name));
+                self.named.entry(name.name.value.to_lowercase()).or_default().insert(database(name));
             }
         }
         let changes = matches!(ast.kind, Kind::AlterTable | Kind::CreateIndex | Kind::CreateTable | Kind::RenameTable);
@@ -165,26 +165,26 @@ impl History {
         for name in ast.touched().iter().filter(|_| changes && !self.silent) {
             first |= self.reported.insert(name.name.value.to_lowercase());
         }
-        let followed = Followed { unheard, first, ..self.on_tables(context, ast, statement, profile, judged) };
+        let followed = TableEffect { never_named, first, ..self.on_tables(context, ast, statement, profile, judged) };
         if followed.applied.before.is_some() || !followed.applied.problems.is_empty() {
             return followed;
         }
         let by = judged.then_some(statement.by);
         let unique = self.unique.follow(ast, default, by == Some(By::Itself));
-        Followed { earlier: self.columns.follow(ast, statement.text, default, by), unique, ..followed }
+        TableEffect { earlier: self.columns.follow(ast, statement.text, default, by), unique, ..followed }
     }
 
     fn on_tables(
         &mut self,
         context: &Context,
         ast: &Statement,
-        statement: &Runs<'_>,
+        statement: &Executed<'_>,
         profile: &ServerProfile,
         judged: bool,
-    ) -> Followed {
+    ) -> TableEffect {
         let (text, database) = (statement.text, statement.database.as_deref());
         if ast.kind.class() != Class::Ddl {
-            return Followed::default();
+            return TableEffect::default();
         }
         if context.among_others {
             self.borrow(context, ast, database);
@@ -192,7 +192,7 @@ impl History {
         if statement.by != By::Itself {
             if self.has_all(ast, database) {
                 // The condition that guards it usually checks for that.
-                return Followed::default();
+                return TableEffect::default();
             }
             // Whether it runs depends on conditions, and of a text that is put together the names may be others.
             self.any_doubted |= statement.place.is_some();
@@ -202,7 +202,7 @@ impl History {
             let mut applied = self.catalog.apply(ast, text, database);
             // A table that it does not fit is another one than the files say.
             let misfits = !applied.problems.is_empty() && is_about_keys(ast);
-            if statement.by == By::Itself && (misfits || changes_a_stranger(ast, applied.before.as_deref())) {
+            if statement.by == By::Itself && (misfits || changes_unknown_column(ast, applied.before.as_deref())) {
                 (applied.before, applied.after) = (None, None);
             }
             applied.problems = if judged { anywhere(context, ast, text, database, profile) } else { Vec::new() };
@@ -211,7 +211,7 @@ impl History {
                 if let (Some(before), Some(after)) = (&applied.before, &applied.after) {
                     applied.problems = broken_keys(before, after, &ast.operations());
                 }
-                return Followed { trust: Trust::ByOrder, ..applied.into() };
+                return TableEffect { trust: Trust::ByOrder, ..applied.into() };
             }
             return applied.into();
         }
@@ -221,9 +221,9 @@ impl History {
         }
         if let Some(repaired) = self.repaired(&applied, statement, profile) {
             applied.after = repaired.after;
-            self.slips.0 = true;
-            let trust = if self.slips.1 && !self.newest { Trust::Repaired } else { Trust::Certain };
-            return Followed { trust, ..applied.into() };
+            self.foreign_words.0 = true;
+            let trust = if self.foreign_words.1 && !self.newest { Trust::Repaired } else { Trust::Certain };
+            return TableEffect { trust, ..applied.into() };
         }
         // Others come after it, so it has run somewhere, with the mistake repaired.
         if !self.newest {
@@ -244,7 +244,7 @@ impl History {
 
     /// What the statement does once a word of another database is replaced, where nothing else is wrong with it: the tables
     /// after it are known all the same.
-    fn repaired(&mut self, refused: &Applied, statement: &Runs<'_>, profile: &ServerProfile) -> Option<Applied> {
+    fn repaired(&mut self, refused: &Applied, statement: &Executed<'_>, profile: &ServerProfile) -> Option<Applied> {
         const WORD: &str = "AUTOINCREMENT";
         if !refused.problems.iter().all(|problem| problem.foreign == Some(WORD)) {
             return None;
@@ -258,7 +258,7 @@ impl History {
     }
 
     /// Either the statement is wrong, or the tables are others than the files before make believe.
-    fn misfit(&mut self, ast: &Statement, text: &str, database: Option<&str>, refused: Applied) -> Followed {
+    fn misfit(&mut self, ast: &Statement, text: &str, database: Option<&str>, refused: Applied) -> TableEffect {
         self.misfits += 1;
         self.doubt(ast);
         let mut applied = refused;
@@ -277,7 +277,7 @@ impl History {
             }
             (applied.before, applied.after) = (None, None);
         }
-        Followed { applied, trust: Trust::ByOrder, ..Followed::default() }
+        TableEffect { applied, trust: Trust::ByOrder, ..TableEffect::default() }
     }
 
     /// Whether the table has every column and key already that a statement adds, and the statement does nothing else.
@@ -357,7 +357,7 @@ fn is_about_keys(ast: &Statement) -> bool {
 }
 
 /// Whether a statement changes a column that the table does not have.
-fn changes_a_stranger(ast: &Statement, table: Option<&Table>) -> bool {
+fn changes_unknown_column(ast: &Statement, table: Option<&Table>) -> bool {
     let lacks = |name: &str| table.is_some_and(|table| table.column(name).is_none());
     ast.operations().into_iter().filter_map(Operation::redefined).any(|(old, _)| lacks(&old.value))
 }
@@ -387,14 +387,14 @@ fn take(to: &mut Catalog, from: &Catalog, name: &ObjectName, database: Option<&s
 }
 
 /// The tables of one file, on both of its ways.
-pub(super) struct Course<'c> {
+pub(super) struct FileHistory<'c> {
     context: &'c Context,
     pub(super) history: &'c mut History,
     /// The tables on the way back, which begins where the way up has ended.
     back: Option<Catalog>,
 }
 
-impl<'c> Course<'c> {
+impl<'c> FileHistory<'c> {
     pub(super) fn new(path: &str, context: &'c Context, history: &'c mut History) -> Self {
         history.begin(path);
         Self { context, history, back: None }
@@ -405,17 +405,17 @@ impl<'c> Course<'c> {
         &mut self,
         direction: Direction,
         ast: &Statement,
-        statement: &Runs<'_>,
+        statement: &Executed<'_>,
         profile: &ServerProfile,
         judged: bool,
-    ) -> Followed {
+    ) -> TableEffect {
         if direction == Direction::Up {
             self.back = None;
             return self.history.follow(self.context, ast, statement, profile, judged);
         }
         let (text, database) = (statement.text, statement.database.as_deref());
         if ast.kind.class() != Class::Ddl {
-            return Followed::default();
+            return TableEffect::default();
         }
         let back = self.back.get_or_insert_with(|| Catalog::new(self.context.settings()));
         let known = [Some(&self.history.catalog), self.context.schema.as_ref()];
@@ -433,7 +433,7 @@ impl<'c> Course<'c> {
     }
 }
 
-impl Drop for Course<'_> {
+impl Drop for FileHistory<'_> {
     fn drop(&mut self) {
         self.history.end();
     }

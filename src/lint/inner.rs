@@ -37,7 +37,7 @@ pub enum By {
 
 /// One statement that runs.
 #[derive(Debug)]
-pub(super) struct Runs<'a> {
+pub(super) struct Executed<'a> {
     /// Its text.
     pub(super) text: &'a str,
     /// Where it begins in the file.
@@ -55,30 +55,30 @@ pub(super) struct Runs<'a> {
 }
 
 /// The statements of a file and those that they run, in the order in which they run.
-pub(super) fn with_inner<'a>(statements: impl Iterator<Item = Statement<'a>>, texts: &'a Texts) -> Vec<Runs<'a>> {
+pub(super) fn with_inner<'a>(statements: impl Iterator<Item = Statement<'a>>, texts: &'a Texts) -> Vec<Executed<'a>> {
     let statements: Vec<Statement<'a>> = statements.collect();
-    let mut follower = Follower::default();
+    let mut interpreter = Interpreter::default();
     if statements.iter().any(runs_others) {
         for (number, statement) in statements.iter().enumerate() {
-            follower.number = number;
+            interpreter.number = number;
             let (database, dialect) = (statement.database.clone(), statement.dialect);
-            let source = Source { text: statement.text, offset: statement.offset, database, dialect };
-            follower.follow(&source, &mut Names::default(), 0);
+            let source = SourceText { text: statement.text, offset: statement.offset, database, dialect };
+            interpreter.follow(&source, &mut Bindings::default(), 0);
         }
     }
-    let made = follower.found.iter_mut().filter_map(|inner| inner.made.take()).collect();
+    let made = interpreter.found.iter_mut().filter_map(|inner| inner.made.take()).collect();
     let mut made = texts.get_or_init(|| made).iter();
-    let mut inner = follower.found.into_iter().peekable();
+    let mut inner = interpreter.found.into_iter().peekable();
     let mut all = Vec::with_capacity(statements.len());
     for (number, statement) in statements.into_iter().enumerate() {
         let Statement { text, offset, database, dialect, unfinished, .. } = statement;
-        all.push(Runs { text, offset, place: None, by: By::Itself, database, dialect, unfinished });
+        all.push(Executed { text, offset, place: None, by: By::Itself, database, dialect, unfinished });
         while let Some(found) = inner.next_if(|inner| inner.number == number) {
-            let Inner { here, place, by, database, dialect, .. } = found;
+            let InnerStatement { here, place, by, database, dialect, .. } = found;
             let text = here.or_else(|| made.next().map(String::as_str)).unwrap_or_default();
             let offset = place.start;
             let place = here.is_none().then_some(place);
-            all.push(Runs { text, offset, place, by, database, dialect, unfinished: false });
+            all.push(Executed { text, offset, place, by, database, dialect, unfinished: false });
         }
     }
     all
@@ -114,7 +114,7 @@ fn changes(text: &str, dialect: Dialect) -> bool {
 
 /// A statement that was found inside of another one.
 #[derive(Debug)]
-struct Inner<'a> {
+struct InnerStatement<'a> {
     /// The number of the statement of the file that makes it run.
     number: usize,
     /// Its text, where it stands in the file as it is.
@@ -129,14 +129,14 @@ struct Inner<'a> {
 
 /// A part of the file that is read for statements.
 #[derive(Clone, Debug)]
-struct Source<'a> {
+struct SourceText<'a> {
     text: &'a str,
     offset: usize,
     database: Option<Arc<str>>,
     dialect: Dialect,
 }
 
-impl Source<'_> {
+impl SourceText<'_> {
     fn place(&self, span: Span) -> Range<usize> {
         self.offset + span.start as usize..self.offset + span.end as usize
     }
@@ -148,7 +148,7 @@ impl Source<'_> {
 
 /// A value that an expression may have.
 #[derive(Clone, Debug)]
-struct Value<'a> {
+struct PossibleValue<'a> {
     text: String,
     /// The same, where it stands in the file as it is.
     here: Option<&'a str>,
@@ -159,31 +159,31 @@ struct Value<'a> {
     call: Option<Range<usize>>,
 }
 
-type Values<'a> = Vec<Value<'a>>;
-type Names<'a> = HashMap<String, Values<'a>>;
+type PossibleValues<'a> = Vec<PossibleValue<'a>>;
+type Bindings<'a> = HashMap<String, PossibleValues<'a>>;
 
 #[derive(Debug)]
 struct Procedure<'a> {
-    source: Source<'a>,
+    source: SourceText<'a>,
     parameters: Vec<String>,
     statements: Vec<Span>,
 }
 
 #[derive(Debug, Default)]
-struct Follower<'a> {
+struct Interpreter<'a> {
     /// The number of the statement of the file that is followed.
     number: usize,
-    found: Vec<Inner<'a>>,
+    found: Vec<InnerStatement<'a>>,
     /// What was found is not found again when a procedure is called twice.
     seen: HashSet<(Range<usize>, String)>,
-    variables: Names<'a>,
-    prepared: Names<'a>,
+    variables: Bindings<'a>,
+    prepared: Bindings<'a>,
     procedures: HashMap<String, Rc<Procedure<'a>>>,
 }
 
-impl<'a> Follower<'a> {
+impl<'a> Interpreter<'a> {
     /// Follows one statement that runs. `locals` are the parameters and variables of the program that it stands in.
-    fn follow(&mut self, source: &Source<'a>, locals: &mut Names<'a>, depth: usize) {
+    fn follow(&mut self, source: &SourceText<'a>, locals: &mut Bindings<'a>, depth: usize) {
         let text = source.text;
         let Some(first) = first_word(text, source.dialect) else { return };
         if depth > DEEPEST || self.found.len() >= MOST_STATEMENTS {
@@ -222,8 +222,8 @@ impl<'a> Follower<'a> {
     }
 
     /// A text that is executed.
-    fn run_text(&mut self, source: &Source<'a>, value: Value<'a>) {
-        let Value { text, here, mut place, written, call } = value;
+    fn run_text(&mut self, source: &SourceText<'a>, value: PossibleValue<'a>) {
+        let PossibleValue { text, here, mut place, written, call } = value;
         // A semicolon in a text that is prepared is allowed, and no part of the statement.
         let end = |text: &str| text.trim_end_matches(|char: char| char == ';' || char.is_whitespace()).len();
         let here = here.map(|here| {
@@ -238,25 +238,25 @@ impl<'a> Follower<'a> {
         if self.seen.insert((place.clone(), text.clone())) {
             let (database, dialect) = (source.database.clone(), source.dialect);
             let made = here.is_none().then_some(text);
-            self.found.push(Inner { number: self.number, here, made, place, by: By::Text, database, dialect });
+            self.found.push(InnerStatement { number: self.number, here, made, place, by: By::Text, database, dialect });
         }
     }
 
-    fn run_body(&mut self, source: &Source<'a>, statements: &[Span], locals: &mut Names<'a>, depth: usize) {
+    fn run_body(&mut self, source: &SourceText<'a>, statements: &[Span], locals: &mut Bindings<'a>, depth: usize) {
         for span in statements {
             let (text, place) = (span.of(source.text), source.place(*span));
-            let inner = Source { text, offset: place.start, ..source.clone() };
+            let inner = SourceText { text, offset: place.start, ..source.clone() };
             if changes(text, source.dialect) && self.seen.insert((place.clone(), String::new())) {
                 let (database, dialect) = (source.database.clone(), source.dialect);
                 let (number, here) = (self.number, Some(text));
-                self.found.push(Inner { number, here, made: None, place, by: By::Body, database, dialect });
+                self.found.push(InnerStatement { number, here, made: None, place, by: By::Body, database, dialect });
             }
             self.follow(&inner, locals, depth + 1);
         }
     }
 
     /// CREATE PROCEDURE: it runs when it is called.
-    fn remember(&mut self, source: &Source<'a>, tokens: &[Token]) {
+    fn remember(&mut self, source: &SourceText<'a>, tokens: &[Token]) {
         let text = source.text;
         let head = &tokens[..tokens.len().min(16)];
         let Some(kind) = head.iter().position(|token| token.is_word(text, "PROCEDURE")) else { return };
@@ -273,14 +273,14 @@ impl<'a> Follower<'a> {
         self.procedures.insert(source.name(tokens[open - 1]), Rc::new(procedure));
     }
 
-    fn call(&mut self, source: &Source<'a>, rest: &[Token], locals: &Names<'a>, depth: usize) {
+    fn call(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &Bindings<'a>, depth: usize) {
         let open = rest.iter().position(|token| token.is_punct(b'(')).unwrap_or(rest.len());
         let Some(name) = open.checked_sub(1).and_then(|at| rest.get(at)) else { return };
         let Some(procedure) = self.procedures.get(&source.name(*name)).cloned() else { return };
         let arguments = rest.get(open..).unwrap_or_default();
         let arguments = arguments.get(1..closing(arguments)).unwrap_or_default();
         let whole = source.offset..source.offset + source.text.len();
-        let mut own = Names::default();
+        let mut own = Bindings::default();
         for (name, argument) in procedure.parameters.iter().zip(by_commas(arguments, source.text)) {
             let mut values = self.values(source, argument, locals, 0);
             values.iter_mut().for_each(|value| value.call = Some(whole.clone()));
@@ -290,7 +290,7 @@ impl<'a> Follower<'a> {
     }
 
     /// `DECLARE a, b TEXT DEFAULT value`
-    fn declare(&mut self, source: &Source<'a>, rest: &[Token], locals: &mut Names<'a>) {
+    fn declare(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &mut Bindings<'a>) {
         let Some((names, value)) = rest.split_at_checked(find_word(rest, source.text, &["DEFAULT"])) else { return };
         let Some((_, value)) = value.split_first() else { return };
         let values = self.values(source, value, locals, 0);
@@ -300,7 +300,7 @@ impl<'a> Follower<'a> {
     }
 
     /// `@a = value`, `a := value`
-    fn assign(&mut self, source: &Source<'a>, part: &[Token], locals: &mut Names<'a>) {
+    fn assign(&mut self, source: &SourceText<'a>, part: &[Token], locals: &mut Bindings<'a>) {
         let (name, value) = match part {
             [name, colon, equal, value @ ..] if colon.is_punct(b':') && equal.is_punct(b'=') => (name, value),
             [name, equal, value @ ..] if equal.is_punct(b'=') => (name, value),
@@ -310,7 +310,7 @@ impl<'a> Follower<'a> {
         self.set(source, *name, values, locals);
     }
 
-    fn set(&mut self, source: &Source<'a>, name: Token, values: Values<'a>, locals: &mut Names<'a>) {
+    fn set(&mut self, source: &SourceText<'a>, name: Token, values: PossibleValues<'a>, locals: &mut Bindings<'a>) {
         let written = name.text(source.text);
         let of = if written.starts_with('@') { &mut self.variables } else { locals };
         // What a server's own variable holds is no text that runs.
@@ -320,7 +320,7 @@ impl<'a> Follower<'a> {
     }
 
     /// `SELECT a, b INTO @x, @y`, `SELECT @x := a`
-    fn select(&mut self, source: &Source<'a>, rest: &[Token], locals: &mut Names<'a>) {
+    fn select(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &mut Bindings<'a>) {
         let text = source.text;
         let list = &rest[..find_word(rest, text, &["INTO", "FROM", "WHERE", "LIMIT"])];
         let names = rest.get(find_word(rest, text, &["INTO"]) + 1..).unwrap_or_default();
@@ -337,12 +337,19 @@ impl<'a> Follower<'a> {
     }
 
     /// What an expression may come to.
-    fn values(&self, source: &Source<'a>, tokens: &[Token], locals: &Names<'a>, depth: usize) -> Values<'a> {
+    fn values(
+        &self,
+        source: &SourceText<'a>,
+        tokens: &[Token],
+        locals: &Bindings<'a>,
+        depth: usize,
+    ) -> PossibleValues<'a> {
         let text = source.text;
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return Vec::new() };
         let place = source.place(first.span.to(last.span));
         let of = |tokens: &[Token]| self.values(source, tokens, locals, depth + 1);
-        let value = |text: String, written| vec![Value { text, here: None, place: place.clone(), written, call: None }];
+        let value =
+            |text: String, written| vec![PossibleValue { text, here: None, place: place.clone(), written, call: None }];
         let unknown = || {
             let named = matches!(last.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::Variable);
             value(source.name(if named { *last } else { *first }), false)
@@ -377,7 +384,7 @@ impl<'a> Follower<'a> {
             let inner = Span::new(texts[0].span.start + 1, last.span.end.saturating_sub(1));
             let here = Some(inner.of(text)).filter(|written| *written == meant);
             let place = if here.is_some() { source.place(inner) } else { place };
-            return vec![Value { text: meant, here, place, written: true, call: None }];
+            return vec![PossibleValue { text: meant, here, place, written: true, call: None }];
         }
         match tokens {
             [one] if one.kind == TokenKind::Variable => {
@@ -393,7 +400,7 @@ impl<'a> Follower<'a> {
                     return results.flat_map(of).take(MOST_VALUES).collect();
                 }
                 if is(&["CONCAT", "CONCAT_WS"]) {
-                    let parts: Vec<Values<'a>> = by_commas(arguments, text).map(of).collect();
+                    let parts: Vec<PossibleValues<'a>> = by_commas(arguments, text).map(of).collect();
                     return joined(&parts, &place, is(&["CONCAT_WS"]));
                 }
                 match &source.database {
@@ -407,17 +414,18 @@ impl<'a> Follower<'a> {
 }
 
 /// Every way to put the parts together; where they are separated, the first one goes between the others.
-fn joined<'a>(parts: &[Values<'a>], place: &Range<usize>, separated: bool) -> Values<'a> {
+fn joined<'a>(parts: &[PossibleValues<'a>], place: &Range<usize>, separated: bool) -> PossibleValues<'a> {
     let (separator, parts) = match parts.split_first() {
         Some((first, rest)) if separated => (first.first().map_or("", |value| value.text.as_str()), rest),
         _ => ("", parts),
     };
-    let mut all = vec![Value { text: String::new(), here: None, place: place.clone(), written: false, call: None }];
+    let mut all =
+        vec![PossibleValue { text: String::new(), here: None, place: place.clone(), written: false, call: None }];
     for (number, part) in parts.iter().enumerate() {
         let between = if number > 0 { separator } else { "" };
         let pairs = all.iter().flat_map(|one| part.iter().map(move |next| (one, next)));
-        let fits = |(one, next): &(&Value<'a>, &Value<'a>)| one.text.len() + next.text.len() <= LONGEST;
-        let longer = pairs.filter(fits).take(MOST_VALUES).map(|(one, next)| Value {
+        let fits = |(one, next): &(&PossibleValue<'a>, &PossibleValue<'a>)| one.text.len() + next.text.len() <= LONGEST;
+        let longer = pairs.filter(fits).take(MOST_VALUES).map(|(one, next)| PossibleValue {
             text: format!("{}{between}{}", one.text, next.text),
             here: None,
             place: place.clone(),

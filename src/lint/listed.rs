@@ -2,8 +2,8 @@
 
 use foldhash::HashSet;
 
-use super::inner::Runs;
-use super::unit::{Unit, Verb};
+use super::inner::Executed;
+use super::unit::{DmlKind, Unit};
 use crate::ddl::ast::{Kind, Statement};
 use crate::sql::Lexer;
 
@@ -19,7 +19,7 @@ pub(super) struct Listed {
 impl Listed {
     /// Follows a statement on the way up.
     pub(super) fn follow(&mut self, unit: &Unit<'_>) {
-        let Some(dml) = unit.dml().filter(|dml| dml.verb == Verb::Insert) else { return };
+        let Some(dml) = unit.dml().filter(|dml| dml.verb == DmlKind::Insert) else { return };
         let (table, lists) = (dml.table.name.value.to_lowercase(), unit.lists_rows(dml));
         // If no file creates the table, it is unknown what fills it.
         if self.copied.contains(&table) || lists && (unit.before.is_none() || self.tables.contains(&table)) {
@@ -41,9 +41,9 @@ impl Listed {
 }
 
 /// What changes of rows name before they write rows out, in lower case.
-pub(super) fn names(statements: &[(Statement, Runs<'_>)]) -> HashSet<String> {
+pub(super) fn names(statements: &[(Statement, Executed<'_>)]) -> HashSet<String> {
     let changes = statements.iter().filter(|(ast, _)| ast.kind == Kind::Dml);
-    let names = changes.flat_map(|(_, Runs { text, dialect, .. })| {
+    let names = changes.flat_map(|(_, Executed { text, dialect, .. })| {
         let tokens = Lexer::new(text, *dialect).take_while(|token| !token.is_word(text, "VALUES"));
         let names = tokens.filter(|token| token.is_name());
         names.map(|name| name.unquoted(text, *dialect).to_lowercase())

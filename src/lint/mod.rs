@@ -9,7 +9,6 @@ mod clauses;
 mod condition;
 mod context;
 mod cost;
-mod deeds;
 mod dml;
 mod earlier;
 mod finding;
@@ -21,10 +20,11 @@ mod history;
 mod inner;
 mod keyless;
 mod listed;
+mod name_changes;
+mod parsed_file;
 mod piece;
 mod rule;
 mod rules;
-mod script;
 mod settings;
 mod settle;
 mod sink;
@@ -43,24 +43,24 @@ use std::ops::Range;
 use foldhash::HashSet;
 
 pub use across::{drop_needless, fold_causes, fold_repeated, name_others};
-pub use ask::Question;
+pub use ask::DataQuery;
 pub use context::Context;
-pub use cost::{Cheaper, Cost};
-pub use deeds::Deed;
+pub use cost::{Cheaper, StatementCost};
 pub use dml::Reach;
-pub use finding::{Edit, Elsewhere, Finding, LintedFile, Place, Problem, Severity};
+pub use finding::{Edit, Elsewhere, Finding, LintedFile, Occurrence, Problem, Severity};
 pub(crate) use fingerprint::fingerprints;
 pub(crate) use fix::fix_in;
 pub use fix::{Fixed, fix};
 pub use history::History;
 pub use inner::By;
+pub use name_changes::NameChange;
+pub use parsed_file::{HistoryAccess, ParsedFile};
 pub use rule::{Group, Rule};
 pub use rules::{RULES, find};
-pub use script::{Script, Turn};
 pub use settings::{Level, LintConfig, PathConfig, Settings};
-pub use sink::{Draft, Sink};
+pub use sink::{FindingBuilder, Sink};
 pub use stats::{TableSize, TableStats};
-pub use unit::{Dml, Unit, Verb};
+pub use unit::{Dml, DmlKind, Unit};
 pub use wait::Wait;
 
 use suppress::Ignore;
@@ -74,7 +74,13 @@ pub fn lint(path: &str, text: &str, context: &Context, settings: &Settings) -> V
 }
 
 /// Looks at a file that others run before: `turn` has the tables that they leave, and gets those that this one leaves.
-pub fn lint_in(path: &str, text: &str, context: &Context, settings: &Settings, turn: Turn<'_>) -> Vec<Finding> {
+pub fn lint_in(
+    path: &str,
+    text: &str,
+    context: &Context,
+    settings: &Settings,
+    turn: HistoryAccess<'_>,
+) -> Vec<Finding> {
     let mut findings = look(path, text, context, settings, turn);
     findings.retain(|finding| !finding.quiet);
     settle::fold(text, &mut findings);
@@ -82,7 +88,7 @@ pub fn lint_in(path: &str, text: &str, context: &Context, settings: &Settings, t
 }
 
 /// Follows a file for the tables that it leaves, and says nothing about it.
-pub fn pass(path: &str, text: &str, context: &Context, turn: Turn<'_>) {
+pub fn pass(path: &str, text: &str, context: &Context, turn: HistoryAccess<'_>) {
     if program(path).is_some() {
         return turn(&mut History::doubt_all);
     }
@@ -95,46 +101,46 @@ pub fn pass(path: &str, text: &str, context: &Context, turn: Turn<'_>) {
             history.silent = false;
         });
     };
-    drop(Script::read(&migration, context, &texts, silently));
+    drop(ParsedFile::read(&migration, context, &texts, silently));
 }
 
 /// A file has a few placeholders. Time must not grow with the square of a text that has thousands.
 const MOST_PLACEHOLDERS: usize = 20;
 
 /// The same as [`lint_in`], with the findings that are there for their rewrites only.
-fn look(path: &str, text: &str, context: &Context, settings: &Settings, turn: Turn<'_>) -> Vec<Finding> {
+fn look(path: &str, text: &str, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
     if let Some(program) = program(path) {
         turn(&mut History::doubt_all);
         return not_read(&program, path, text, context, settings);
     }
     let migration = Migration::read(path, text, context.dialect());
     let texts = inner::Texts::default();
-    let script = Script::read(&migration, context, &texts, turn);
+    let file = ParsedFile::read(&migration, context, &texts, turn);
     let mut sink = Sink::default();
     for rule in RULES {
         if let Some(check) = rule.check {
             sink.begin(rule.id, rule.severity);
-            check(&script, &mut sink);
+            check(&file, &mut sink);
         }
     }
     let mut findings = sink.into_findings();
     for finding in findings.iter_mut().filter(|finding| finding.fix.is_some()) {
-        let unit = script.unit_at(finding.span.start).and_then(|at| script.units.get(at));
+        let unit = file.unit_at(finding.span.start).and_then(|at| file.units.get(at));
         finding.fix = finding.fix.take().filter(|_| unit.is_none_or(Unit::is_as_written));
     }
-    findings.retain_mut(|finding| on_its_way(&script, finding) && !framework::decides(&script, finding));
+    findings.retain_mut(|finding| on_its_way(&file, finding) && !framework::decides(&file, finding));
     // What the server refuses in many files is weighed together, so it stays until then.
     let is_note = |finding: &Finding| finding.severity == Severity::Info && finding.rule != rules::SERVER_REFUSES.id;
     findings.iter_mut().for_each(|finding| finding.note = is_note(finding));
     // A rule that is off leaves its place to the next one; another severity only changes what is said in the end.
     findings.retain(|finding| settings.severity(finding.rule, path, finding.severity).is_some());
-    settle::choose(&script, &mut findings);
+    settle::choose(&file, &mut findings);
     for finding in &mut findings {
         finding.severity = settings.severity(finding.rule, path, finding.severity).unwrap_or(finding.severity);
     }
-    obey_ignores(&script, settings, &mut findings);
-    settle::absorb(&script, &mut findings);
-    settle::gather(&script, &mut findings);
+    obey_ignores(&file, settings, &mut findings);
+    settle::absorb(&file, &mut findings);
+    settle::gather(&file, &mut findings);
     name_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.
@@ -181,8 +187,8 @@ fn not_read(program: &Program, path: &str, text: &str, context: &Context, settin
 }
 
 /// On the way down only some rules speak, and none is sure to hurt: it runs when somebody wants a change undone.
-fn on_its_way(script: &Script<'_>, finding: &mut Finding) -> bool {
-    if script.migration.direction(finding.span.start) == Direction::Up {
+fn on_its_way(file: &ParsedFile<'_>, finding: &mut Finding) -> bool {
+    if file.migration.direction(finding.span.start) == Direction::Up {
         return true;
     }
     finding.severity = finding.severity.min(Severity::Warning);
@@ -191,25 +197,25 @@ fn on_its_way(script: &Script<'_>, finding: &mut Finding) -> bool {
 }
 
 /// Drops what comments ask to ignore, and reports comments that give no reason or ignore nothing.
-fn obey_ignores(script: &Script<'_>, settings: &Settings, findings: &mut Vec<Finding>) {
-    let ignores = ignores(script);
+fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<Finding>) {
+    let ignores = ignores(file);
     if ignores.is_empty() {
         return;
     }
-    let numbers: Vec<usize> = script.own().map(|(number, _)| number).collect();
-    let statements: Vec<Range<usize>> = script.own().map(|(_, unit)| unit.whole()).collect();
+    let numbers: Vec<usize> = file.own().map(|(number, _)| number).collect();
+    let statements: Vec<Range<usize>> = file.own().map(|(_, unit)| unit.whole()).collect();
     let targets: Vec<Option<usize>> = ignores
         .iter()
         .map(|ignore| {
-            let target = ignore.target(&statements, script.text)?;
+            let target = ignore.target(&statements, file.text)?;
             // Within a procedure the comment is about the statement after it.
-            let inner = script.inner_between(ignore.span.end, statements[target].end);
+            let inner = file.inner_between(ignore.span.end, statements[target].end);
             Some(inner.filter(|_| statements[target].start < ignore.span.start).unwrap_or(numbers[target]))
         })
         .collect();
-    let ignored = drop_ignored(script, &ignores, &targets, findings);
+    let ignored = drop_ignored(file, &ignores, &targets, findings);
     let mut report = |rule: &Rule, ignore: &Ignore, message: String| {
-        let Some(severity) = settings.severity(rule.id, script.path, rule.severity) else { return };
+        let Some(severity) = settings.severity(rule.id, file.path, rule.severity) else { return };
         let help = Some("-- schema: ignore[rule] reason".to_owned());
         findings.push(Finding { help, ..Finding::new(rule.id, severity, ignore.span.clone(), message) });
     };
@@ -222,12 +228,12 @@ fn obey_ignores(script: &Script<'_>, settings: &Settings, findings: &mut Vec<Fin
             let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
             let message = match find(rule) {
                 None => format!("No rule is called `{rule}`; `schema rules` lists them."),
-                Some(known) if !found && known.could_know(script.context) => {
+                Some(known) if !found && known.could_know(file.context) => {
                     format!("The comment ignores `{rule}`, which has nothing to say here.")
                 }
                 Some(_) => continue,
             };
-            if settings.severity(rule, script.path, Severity::Error).is_some() {
+            if settings.severity(rule, file.path, Severity::Error).is_some() {
                 report(&rules::UNUSED_IGNORE, ignore, message);
             }
         }
@@ -236,7 +242,7 @@ fn obey_ignores(script: &Script<'_>, settings: &Settings, findings: &mut Vec<Fin
 
 /// Drops what is to be ignored, and says which comments were right: the statement that each is about, and the rule.
 fn drop_ignored<'i>(
-    script: &Script<'_>,
+    file: &ParsedFile<'_>,
     ignores: &'i [Ignore],
     targets: &[Option<usize>],
     findings: &mut Vec<Finding>,
@@ -249,7 +255,7 @@ fn drop_ignored<'i>(
     let mut found = HashSet::default();
     findings.retain(|finding| {
         // A comment before a procedure applies to its whole body.
-        let places = [script.unit_at(finding.span.start), script.own_at(finding.span.start)];
+        let places = [file.unit_at(finding.span.start), file.own_at(finding.span.start)];
         let mut is_wanted = |rule| {
             let wanted = places.into_iter().flatten().find_map(|at| wanted.get(&(at, rule)));
             found.extend(wanted.copied());
@@ -265,14 +271,14 @@ fn drop_ignored<'i>(
 }
 
 /// The comments of a file that speak to the linter.
-fn ignores(script: &Script<'_>) -> Vec<Ignore> {
+fn ignores(file: &ParsedFile<'_>) -> Vec<Ignore> {
     // Hardly a file has one, and reading comments is slow.
-    if !script.text.contains("schema:") {
+    if !file.text.contains("schema:") {
         return Vec::new();
     }
-    let read = |range: Range<usize>| Ignore::read(script.text.get(range.clone())?, range.start);
+    let read = |range: Range<usize>| Ignore::read(file.text.get(range.clone())?, range.start);
     let mut all: Vec<Ignore> =
-        script.comments().chain(script.migration.comments.iter().cloned()).filter_map(read).collect();
+        file.comments().chain(file.migration.comments.iter().cloned()).filter_map(read).collect();
     all.sort_by_key(|ignore| ignore.span.start);
     all
 }

@@ -3,27 +3,27 @@
 
 use foldhash::HashSet;
 
-use super::deeds::Deeds;
+use super::name_changes::NameChanges;
 use super::unit::Unit;
 use crate::ddl::ast::{Class, Kind, Statement};
 use crate::migration::Direction;
 
 /// What such files have done so far.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Piece {
+pub(super) struct SplitMigration {
     /// The number that they share; empty for a file that stands for itself.
     shares: String,
     /// The tables, in lower case, that they have made.
     pub(super) tables: HashSet<String>,
     /// Those that they have emptied, and not written since.
     pub(super) emptied: HashSet<String>,
-    /// The columns that they have made and nothing has filled since, as [`Deeds::nulls`] names them.
+    /// The columns that they have made and nothing has filled since, as [`NameChanges::nulls`] names them.
     pub(super) nulls: HashSet<String>,
     /// Those that were filled since.
     pub(super) filled: HashSet<String>,
 }
 
-impl Piece {
+impl SplitMigration {
     /// The next file begins.
     pub(super) fn begin(&mut self, path: &str) {
         let shares = shared(path);
@@ -46,8 +46,8 @@ impl Piece {
         }
     }
 
-    /// The file is over: `deeds` and `units` are what it did.
-    pub(super) fn end(&mut self, deeds: &Deeds, units: &[Unit<'_>]) {
+    /// The file is over: `name_changes` and `units` are what it did.
+    pub(super) fn end(&mut self, name_changes: &NameChanges, units: &[Unit<'_>]) {
         self.nulls.clear();
         if self.shares.is_empty() {
             return;
@@ -68,10 +68,10 @@ impl Piece {
             }
         }
         let is_filled = |name: &String| name.split_once('.').is_some_and(|(table, _)| written.contains(table));
-        let (filled, nulls): (HashSet<_>, HashSet<_>) = deeds.nulls().into_iter().partition(is_filled);
+        let (filled, nulls): (HashSet<_>, HashSet<_>) = name_changes.nulls().into_iter().partition(is_filled);
         self.nulls = nulls;
         self.filled.extend(filled);
-        self.filled.retain(|name| !deeds.ends_nulls(name));
+        self.filled.retain(|name| !name_changes.ends_nulls(name));
     }
 }
 

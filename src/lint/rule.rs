@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use super::finding::Severity;
-use super::script::Script;
+use super::parsed_file::ParsedFile;
 use super::sink::Sink;
 
 /// The chapters of the list of rules.
@@ -54,7 +54,7 @@ pub struct Rule {
     /// Its page in Markdown: what happens, why, the safe rewrite, a wrong and a right example.
     pub page: &'static str,
     /// Looks at one file. `None` for the rules about the linter's own comments, which the linter itself applies.
-    pub check: Option<fn(&Script<'_>, &mut Sink)>,
+    pub check: Option<fn(&ParsedFile<'_>, &mut Sink)>,
 }
 
 impl Rule {
@@ -75,7 +75,7 @@ impl Rule {
         Self { page, ..self }
     }
 
-    pub(super) const fn check(self, check: fn(&Script<'_>, &mut Sink)) -> Self {
+    pub(super) const fn check(self, check: fn(&ParsedFile<'_>, &mut Sink)) -> Self {
         Self { check: Some(check), ..self }
     }
 

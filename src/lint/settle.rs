@@ -14,27 +14,27 @@ use std::ops::Range;
 use foldhash::{HashMap, HashSet};
 
 use super::ask::advice;
-use super::finding::{Finding, Place, Problem, Severity};
+use super::finding::{Finding, Occurrence, Problem, Severity};
+use super::parsed_file::ParsedFile;
 use super::rule::Group;
 use super::rules::{ADD_COLUMN_WITH_INDEX, CLUSTER_STALL, RULES, SPLIT_ALTER, find};
-use super::script::Script;
 use crate::ddl::ast::Kind;
 use crate::failure::sentence;
 use crate::sql::LineIndex;
 
 /// A statement's number, and what is wrong with it.
-type Matter = (usize, Problem);
+type ProblemKey = (usize, Problem);
 
 /// Keeps one finding for each problem of a statement.
-pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let rank = |finding: &Finding| {
         let number = RULES.iter().position(|rule| rule.id == finding.rule);
         (finding.severity, finding.instead.is_some(), Reverse(number))
     };
-    let mut best: HashMap<Matter, usize> = HashMap::default();
-    let mut beside: HashMap<Matter, Vec<&'static str>> = HashMap::default();
+    let mut best: HashMap<ProblemKey, usize> = HashMap::default();
+    let mut beside: HashMap<ProblemKey, Vec<&'static str>> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
-        let Some(matter) = matter(script, finding, finding.about) else { continue };
+        let Some(matter) = matter(file, finding, finding.about) else { continue };
         let chosen = best.entry(matter).or_insert(index);
         if *chosen == index {
             continue;
@@ -44,7 +44,7 @@ pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
     }
     let mut index = 0;
     findings.retain_mut(|finding| {
-        let matter = matter(script, finding, finding.about);
+        let matter = matter(file, finding, finding.about);
         let stays = matter.is_none_or(|matter| best.get(&matter) == Some(&index));
         if stays {
             finding.beside = matter.and_then(|matter| beside.remove(&matter)).unwrap_or_default();
@@ -55,36 +55,37 @@ pub(super) fn choose(script: &Script<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// Drops findings whose problem another finding also reports. That finding inherits the severity.
-pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
-    let mut mentions: HashMap<Matter, usize> = HashMap::default();
+pub(super) fn absorb(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
+    let mut mentions: HashMap<ProblemKey, usize> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
-        if let Some(matter) = matter(script, finding, finding.tells) {
-            let teller = mentions.entry(matter).or_insert(index);
-            if finding.instead.is_some() && findings[*teller].instead.is_none() {
-                *teller = index;
+        if let Some(matter) = matter(file, finding, finding.mentions) {
+            let mentioning = mentions.entry(matter).or_insert(index);
+            if finding.instead.is_some() && findings[*mentioning].instead.is_none() {
+                *mentioning = index;
             }
         }
     }
     let mut needless = vec![false; findings.len()];
     for index in 0..findings.len() {
         let finding = &findings[index];
-        let teller = matter(script, finding, finding.about).and_then(|matter| mentions.get(&matter).copied());
+        let mentioning = matter(file, finding, finding.about).and_then(|matter| mentions.get(&matter).copied());
         // What to write instead is worth a finding of its own.
-        let Some(teller) = teller.filter(|teller| finding.instead.is_none() || findings[*teller].instead.is_some())
+        let Some(mentioning) =
+            mentioning.filter(|mentioning| finding.instead.is_none() || findings[*mentioning].instead.is_some())
         else {
             continue;
         };
         needless[index] = true;
-        findings[teller].severity = findings[teller].severity.max(findings[index].severity);
+        findings[mentioning].severity = findings[mentioning].severity.max(findings[index].severity);
     }
     let mut needless = needless.into_iter();
     findings.retain(|_| !needless.next().unwrap_or_default());
     let stalls = findings.iter().filter(|one| one.about == Some(Problem::Stall));
     let named: HashSet<usize> =
-        stalls.flat_map(|one| &one.also).filter_map(|place| script.unit_at(place.span.start)).collect();
+        stalls.flat_map(|one| &one.also).filter_map(|place| file.unit_at(place.span.start)).collect();
     findings.retain(|one| {
         let only_waits = one.rule == CLUSTER_STALL.id && one.waits.is_some();
-        !only_waits || script.unit_at(one.span.start).is_none_or(|unit| !named.contains(&unit))
+        !only_waits || file.unit_at(one.span.start).is_none_or(|unit| !named.contains(&unit))
     });
     // Where a new column comes in a statement of its own, its place costs nothing.
     let cheaper = |one: &&Finding| {
@@ -92,20 +93,20 @@ pub(super) fn absorb(script: &Script<'_>, findings: &mut Vec<Finding>) {
             || one.instead.as_ref().is_some_and(|sql| sql.contains("ALGORITHM=INSTANT"))
     };
     let apart: HashSet<usize> =
-        findings.iter().filter(cheaper).filter_map(|one| script.unit_at(one.span.start)).collect();
+        findings.iter().filter(cheaper).filter_map(|one| file.unit_at(one.span.start)).collect();
     findings.retain(|one| {
-        one.about != Some(Problem::Roll) || script.unit_at(one.span.start).is_none_or(|unit| !apart.contains(&unit))
+        one.about != Some(Problem::Roll) || file.unit_at(one.span.start).is_none_or(|unit| !apart.contains(&unit))
     });
 }
 
 /// Merges findings that say the same about several columns of a statement into the first, which names the others.
-pub(super) fn gather(script: &Script<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn gather(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let mut firsts: HashMap<(usize, &'static str, Severity), usize> = HashMap::default();
     let mut others: HashMap<usize, Vec<String>> = HashMap::default();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     for mut finding in findings.drain(..) {
-        let unit = script.unit_at(finding.span.start);
-        if let Some(unit) = unit.map(|at| &script.units[at]) {
+        let unit = file.unit_at(finding.span.start);
+        if let Some(unit) = unit.map(|at| &file.units[at]) {
             let first = unit.ast.objects.first().or_else(|| Some(&unit.dml()?.table));
             finding.table = finding.table.take().or_else(|| first.map(|table| unit.quoted(table)));
             // A dump writes a table in other words than the migration that made it.
@@ -254,7 +255,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
     } else {
         let mut tables: Vec<(&Option<String>, Vec<String>)> = Vec::new();
         let mut known = HashMap::default();
-        for Place { span, table, .. } in &finding.also {
+        for Occurrence { span, table, .. } in &finding.also {
             let at = *known.entry(table).or_insert(tables.len());
             if at == tables.len() {
                 tables.push((table, Vec::new()));
@@ -274,15 +275,15 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
     let more = if places.len() > most { format!(", and {} others", places.len() - most) } else { String::new() };
     let named = places[..places.len().min(most)].join(", ");
     let much = if same { "The" } else { "Much the" };
-    let said = match places.len() {
+    let others = match places.len() {
         0 => return,
         _ if !same_table => format!("{much} same goes for {named}{more}."),
         1 => format!("{much} same in line {named}."),
         _ => format!("{much} same in lines {named}{more}."),
     };
-    finding.message = format!("{} {said}", sentence(&finding.message));
+    finding.message = format!("{} {others}", sentence(&finding.message));
 }
 
-fn matter(script: &Script<'_>, finding: &Finding, problem: Option<Problem>) -> Option<Matter> {
-    Some((script.unit_at(finding.span.start)?, problem?))
+fn matter(file: &ParsedFile<'_>, finding: &Finding, problem: Option<Problem>) -> Option<ProblemKey> {
+    Some((file.unit_at(finding.span.start)?, problem?))
 }

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::ask::Question;
-use super::finding::{Edit, Finding, Place, Problem, Severity};
+use super::ask::DataQuery;
+use super::finding::{Edit, Finding, Occurrence, Problem, Severity};
 use super::wait::Wait;
 
 /// Collects the findings of one file.
@@ -25,19 +25,19 @@ impl Sink {
     }
 
     /// A finding of the rule's own severity. `span` counts bytes of the file.
-    pub fn report(&mut self, span: Range<usize>, message: impl Into<String>) -> Draft<'_> {
+    pub fn report(&mut self, span: Range<usize>, message: impl Into<String>) -> FindingBuilder<'_> {
         let finding = Finding::new(self.rule.0, self.rule.1, span, message.into());
         self.findings.push(finding);
         let last = self.findings.len() - 1;
-        Draft(&mut self.findings[last])
+        FindingBuilder(&mut self.findings[last])
     }
 }
 
 /// A finding that was just reported, for its rule to add to.
 #[derive(Debug)]
-pub struct Draft<'a>(&'a mut Finding);
+pub struct FindingBuilder<'a>(&'a mut Finding);
 
-impl Draft<'_> {
+impl FindingBuilder<'_> {
     /// What to do.
     pub fn help(self, help: impl Into<String>) -> Self {
         self.0.help = Some(help.into());
@@ -45,7 +45,7 @@ impl Draft<'_> {
     }
 
     /// Rows that would make the statement fail.
-    pub fn asks(self, questions: impl IntoIterator<Item = Question>) -> Self {
+    pub fn asks(self, questions: impl IntoIterator<Item = DataQuery>) -> Self {
         self.0.asks.extend(questions);
         self
     }
@@ -57,7 +57,7 @@ impl Draft<'_> {
     }
 
     /// Other statements that have a part in the same problem. They get no finding of their own that only says the same.
-    pub fn also(self, places: impl IntoIterator<Item = Place>) -> Self {
+    pub fn also(self, places: impl IntoIterator<Item = Occurrence>) -> Self {
         self.0.also.extend(places);
         self
     }
@@ -92,8 +92,8 @@ impl Draft<'_> {
     }
 
     /// A problem that the message mentions along with the rule's own: then no other rule has to.
-    pub(crate) fn tells(self, problem: Problem) -> Self {
-        self.0.tells = Some(problem);
+    pub(crate) fn mentions(self, problem: Problem) -> Self {
+        self.0.mentions = Some(problem);
         self
     }
 

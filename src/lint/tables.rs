@@ -17,23 +17,23 @@ pub(super) struct Moment {
 
 /// What is known of one table from one statement on.
 #[derive(Debug)]
-struct Entry {
+struct TableState {
     database: Option<String>,
     statement: usize,
     new: bool,
 }
 
 /// The tables that a file creates, drops and renames. Names are compared without case, as a server on some systems
-/// does: a table is rather taken for new once too often than accused once too often.
+/// does: a table is rather taken for new once too often than reported once too often.
 #[derive(Debug, Default)]
-pub(super) struct Tables {
+pub(super) struct NewTables {
     /// In the order of the statements.
-    entries: HashMap<(Direction, String), Vec<Entry>>,
+    entries: HashMap<(Direction, String), Vec<TableState>>,
     /// Tables, in lower case, that another piece of the same migration has made.
     just_made: HashSet<String>,
 }
 
-impl Tables {
+impl NewTables {
     /// The tables of a file that comes right after others of the same migration.
     pub(super) fn after(just_made: &HashSet<String>) -> Self {
         Self { entries: HashMap::default(), just_made: just_made.clone() }
@@ -49,7 +49,7 @@ impl Tables {
         let Some(entries) = self.entries.get(&(moment.direction, name)) else { return just_made };
         let database = table.database_or(default).map(str::to_lowercase);
         let before = entries.partition_point(|entry| entry.statement < moment.statement);
-        let meant = |entry: &&Entry| match (&entry.database, &database) {
+        let meant = |entry: &&TableState| match (&entry.database, &database) {
             (Some(a), Some(b)) => a == b,
             _ => true,
         };
@@ -99,6 +99,6 @@ impl Tables {
     fn note(&mut self, table: &ObjectName, default: Option<&str>, moment: Moment, new: bool) {
         let database = table.database_or(default).map(str::to_lowercase);
         let entries = self.entries.entry((moment.direction, table.name.value.to_lowercase())).or_default();
-        entries.push(Entry { database, statement: moment.statement, new });
+        entries.push(TableState { database, statement: moment.statement, new });
     }
 }

@@ -1,7 +1,7 @@
 //! Short tests beside a rule.
 
 use super::inner::Texts;
-use super::script::Script;
+use super::parsed_file::ParsedFile;
 use super::unit::Unit;
 use super::{Context, Finding, History, Settings, lint};
 use crate::migration::Migration;
@@ -49,5 +49,5 @@ pub(super) fn with_units(sql: &str, see: impl FnOnce(&[Unit<'_>])) {
     let (context, texts) = (Context::default(), Texts::default());
     let migration = Migration::read("x.sql", sql, context.dialect());
     let mut history = History::new(&context);
-    see(&Script::read(&migration, &context, &texts, &mut |follow| follow(&mut history)).units);
+    see(&ParsedFile::read(&migration, &context, &texts, &mut |follow| follow(&mut history)).units);
 }

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::cost::{Before, Cheaper, Cost, alone, cheaper, cost, judged};
+use super::cost::{Before, Cheaper, StatementCost, alone, cheaper, cost, judged};
 use super::earlier::Earlier;
 use super::inner::By;
 use super::tables::Moment;
@@ -23,13 +23,13 @@ pub(super) enum Trust {
     Certain,
     /// It does if the files run in the order of their names, and no others between them.
     ByOrder,
-    /// It would, but a file before has the same slip, and others come after this one: something repairs it on the way.
+    /// It would, but a file before has the same mistake, and others come after this one: something repairs it on the way.
     Repaired,
 }
 
 /// What a statement does to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verb {
+pub enum DmlKind {
     /// INSERT or REPLACE.
     Insert,
     /// UPDATE.
@@ -42,7 +42,7 @@ pub enum Verb {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dml {
     /// What it does.
-    pub verb: Verb,
+    pub verb: DmlKind,
     /// The first table that it names.
     pub table: ObjectName,
     /// The word or sign after the table.
@@ -86,12 +86,12 @@ pub struct Unit<'a> {
     /// What the server is like for it, as far as the file's own SET statements say.
     pub profile: Arc<ServerProfile>,
     /// It drops tables that no file before has named.
-    pub(super) unheard: bool,
+    pub(super) never_named: bool,
     /// No statement before it, in files that are reported on, has made or changed its table.
     pub(super) first: bool,
     /// The file has made the first table that it names.
     pub(super) of_new_table: bool,
-    pub(super) cost: OnceCell<Option<Cost>>,
+    pub(super) cost: OnceCell<Option<StatementCost>>,
     pub(super) tables: OnceCell<Option<(Arc<Table>, Arc<Table>)>>,
     pub(super) tokens: OnceCell<Vec<Token>>,
     pub(super) dml: OnceCell<Option<Dml>>,
@@ -118,7 +118,7 @@ impl Unit<'_> {
     }
 
     /// What one clause costs, as if it stood alone.
-    pub(super) fn clause_cost(&self, clause: &Clause) -> Option<Cost> {
+    pub(super) fn clause_cost(&self, clause: &Clause) -> Option<StatementCost> {
         cost(&alone(&self.ast, clause)?, self.sql, self.known())
     }
 

@@ -20,7 +20,7 @@ use std::ops::Range;
 
 pub(crate) use self::for_tests::for_tests;
 use self::marks::Mark;
-use self::names::Named;
+use self::names::PathFacts;
 pub use self::order::{Step, depth, histories};
 pub(crate) use self::order::{in_order, is_versioned, names_its_version, stands_alone, version_of};
 pub use self::placeholder::fill;
@@ -98,7 +98,7 @@ pub struct Migration<'a> {
     /// Comments to the framework that a server would not take for comments.
     pub comments: Vec<Range<usize>>,
     dialect: Dialect,
-    named: Named,
+    named: PathFacts,
     sections: Vec<Section>,
     placeholders: Vec<Range<usize>>,
     template: Template,

@@ -12,7 +12,7 @@ use super::Direction;
 
 /// What a path says of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Named {
+pub(super) struct PathFacts {
     /// Which way it holds.
     pub(super) direction: Direction,
     /// The framework runs it again whenever it changes.
@@ -26,7 +26,7 @@ pub(super) struct Named {
 const BACK: &[&str] = &["down", "undo", "rollback", "revert"];
 
 /// Reads a path with `/` between its parts.
-pub(super) fn read(path: &str) -> Named {
+pub(super) fn read(path: &str) -> PathFacts {
     let path = path.to_ascii_lowercase();
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", &path));
     let stem = name.strip_suffix(".sql").unwrap_or(name);
@@ -45,7 +45,7 @@ pub(super) fn read(path: &str) -> Named {
         false => BACK.contains(&last) || dotted || folder.rsplit('/').next() == Some("revert"),
     };
     let is_sent_whole = stem.ends_with(".up") || stem.ends_with(".down");
-    Named { is_sent_whole, direction: if back { Direction::Down } else { Direction::Up }, repeats, is_flyway }
+    PathFacts { is_sent_whole, direction: if back { Direction::Down } else { Direction::Up }, repeats, is_flyway }
 }
 
 #[cfg(test)]

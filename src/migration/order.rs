@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::Direction;
-use super::names::{self, Named};
+use super::names::{self, PathFacts};
 
 /// A file of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ const RELEASES: &[&str] = &["", "v", "ver", "version", "r", "rel", "release"];
 
 /// Puts paths with `/` between their parts into histories, each at the place of its first file.
 pub fn histories(paths: &[&str]) -> Vec<Vec<Step>> {
-    let places: Vec<Place> = paths.iter().map(|path| Place::of(path)).collect();
+    let places: Vec<FileOrder> = paths.iter().map(|path| FileOrder::of(path)).collect();
     let mut named: HashMap<&str, Vec<usize>> = HashMap::new();
     for (file, place) in places.iter().enumerate() {
         if let Some(history) = &place.history {
@@ -45,7 +45,7 @@ pub fn histories(paths: &[&str]) -> Vec<Vec<Step>> {
 }
 
 /// Joins folders beside each other where one goes on counting exactly where the other ends: `legacy/up_62.sql`, `current/up_63.sql`.
-fn continued(places: &[Place], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
+fn continued(places: &[FileOrder], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
     let numbers = |files: &[usize]| -> Option<(u128, u128)> {
         let all: Vec<u128> = files.iter().map(|file| places[*file].number()).collect::<Option<_>>()?;
         Some((*all.iter().min()?, *all.iter().max()?))
@@ -72,7 +72,7 @@ fn continued(places: &[Place], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>
 }
 
 /// Modules below one root that count for themselves have the same versions. A baseline holds what versions up to its own make.
-fn apart(places: &[Place], files: Vec<usize>) -> Vec<Vec<usize>> {
+fn apart(places: &[FileOrder], files: Vec<usize>) -> Vec<Vec<usize>> {
     let mut seen: HashMap<(&[Vec<u128>], bool), &str> = HashMap::new();
     let counted = || files.iter().map(|file| &places[*file]).filter(|place| !place.again && !place.baseline);
     let modules = counted().filter(|place| place.below).any(|place| {
@@ -93,7 +93,7 @@ fn apart(places: &[Place], files: Vec<usize>) -> Vec<Vec<usize>> {
     parts.into_values().collect()
 }
 
-fn steps(places: &[Place], paths: &[&str], mut files: Vec<usize>) -> Vec<Step> {
+fn steps(places: &[FileOrder], paths: &[&str], mut files: Vec<usize>) -> Vec<Step> {
     let key = |file: &usize| {
         let place = &places[*file];
         let path = paths[*file];
@@ -103,7 +103,7 @@ fn steps(places: &[Place], paths: &[&str], mut files: Vec<usize>) -> Vec<Step> {
     files.sort_by(|a, b| key(a).cmp(&key(b)));
     let forward = files.iter().map(|file| &places[*file]).filter(|place| !place.again && !place.back);
     let last = forward.map(|place| &place.versions).max();
-    let newest = |place: &Place| place.again || last.is_none_or(|last| place.versions >= *last);
+    let newest = |place: &FileOrder| place.again || last.is_none_or(|last| place.versions >= *last);
     files.iter().map(|file| Step { file: *file, newest: newest(&places[*file]) }).collect()
 }
 
@@ -114,37 +114,37 @@ pub(crate) fn in_order(paths: &[&str]) -> Vec<usize> {
 
 /// Paths whose names begin with a version, as migration frameworks write them: what stands beside such a file belongs to it.
 pub(crate) fn is_versioned(path: &str) -> bool {
-    let place = Place::of(path);
+    let place = FileOrder::of(path);
     place.history.is_some() && place.leads
 }
 
 /// Whether a file's name says nothing of an order: no framework runs it after others.
 pub(crate) fn stands_alone(path: &str) -> bool {
-    Place::of(path).history.is_none()
+    FileOrder::of(path).history.is_none()
 }
 
 /// Whether a file's name has a version, wherever it stands in it: `upgrade-1.0-1.1.sql`. `t1.sql` has none.
 pub(crate) fn names_its_version(path: &str) -> bool {
-    let place = Place::of(path);
+    let place = FileOrder::of(path);
     let apart = place.series().is_empty() || place.series().ends_with(['-', '_', '.']);
     !place.again && place.history.is_some() && (place.leads || apart)
 }
 
 /// What both ways of one version share, and no other file; `None` for a file whose name says nothing of an order.
 pub(crate) fn version_of(path: &str) -> Option<String> {
-    let place = Place::of(path);
+    let place = FileOrder::of(path);
     let history = place.history.filter(|_| !place.again)?;
     Some(format!("{history}\0{}\0{:?}", if place.below { &place.folder } else { "" }, place.versions))
 }
 
 /// How many folders above a file its history begins.
 pub fn depth(path: &str) -> usize {
-    Place::of(path).depth
+    FileOrder::of(path).depth
 }
 
 /// Where a file stands among others.
 #[derive(Debug)]
-struct Place {
+struct FileOrder {
     /// What it shares with the files that run before and after it; `None` where its name says nothing of an order.
     history: Option<String>,
     folder: String,
@@ -163,7 +163,7 @@ struct Place {
     depth: usize,
 }
 
-impl Place {
+impl FileOrder {
     /// The words before its version.
     fn series(&self) -> &str {
         self.history.as_deref().and_then(|history| history.rsplit('\0').next()).unwrap_or_default()
@@ -176,7 +176,7 @@ impl Place {
     }
 
     fn of(path: &str) -> Self {
-        let Named { direction, repeats, is_flyway, .. } = names::read(path);
+        let PathFacts { direction, repeats, is_flyway, .. } = names::read(path);
         let path = path.to_lowercase();
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", &path));
         let stem = name.strip_suffix(".sql").unwrap_or(name);

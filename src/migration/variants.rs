@@ -17,7 +17,7 @@ const BESIDE: &[(&str, &str)] = &[
 
 /// Says of each path which systems it is for, where another one takes its place on MariaDB. Paths have `/` between their parts.
 pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
-    let named: Vec<Option<Named>> = paths.iter().map(|path| Named::read(path)).collect();
+    let named: Vec<Option<MysqlPath>> = paths.iter().map(|path| MysqlPath::read(path)).collect();
     let all = || named.iter().flatten();
     let for_mariadb: HashSet<&str> = all().filter(|name| name.mariadb).map(|name| name.pattern.as_str()).collect();
     let for_others: HashSet<&str> = all().filter_map(|name| name.for_others.as_deref()).collect();
@@ -37,7 +37,7 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
     // Where a word names a system in one file it does so in all: `oracle_patch_2.sql`, whose like MariaDB does not need.
     let known: HashSet<(String, &str)> =
         plain.iter().flat_map(|path| words.iter().filter_map(|word| beside(path, word))).collect();
-    let system = |(path, name): (&&str, &Option<Named>)| {
+    let system = |(path, name): (&&str, &Option<MysqlPath>)| {
         if let Some(name) = name {
             return (!name.mariadb && for_mariadb.contains(name.pattern.as_str())).then_some("MySQL");
         }
@@ -53,7 +53,7 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
 }
 
 /// A path that names MySQL or MariaDB.
-struct Named {
+struct MysqlPath {
     mariadb: bool,
     /// The path with a star in the place of the name.
     pattern: String,
@@ -61,7 +61,7 @@ struct Named {
     for_others: Option<String>,
 }
 
-impl Named {
+impl MysqlPath {
     fn read(path: &str) -> Option<Self> {
         let path = path.to_ascii_lowercase();
         let (word, before, after) = ["mysql", "mariadb"]

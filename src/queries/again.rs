@@ -27,10 +27,10 @@ pub struct Step {
     /// There are other tables beside it, so that a row may meet several of theirs, or none.
     joins: bool,
     /// The columns in lower case, and their values.
-    sets: Vec<(String, Value)>,
+    sets: Vec<(String, Expression)>,
     /// Columns that are set to themselves, so that ON UPDATE leaves them alone.
     kept: BTreeSet<String>,
-    condition: Option<Value>,
+    condition: Option<Expression>,
     /// The columns of the other tables that it reads, in lower case.
     others: BTreeSet<String>,
     dialect: Dialect,
@@ -60,9 +60,9 @@ pub enum Kind {
 
 /// An expression over a row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Value {
+struct Expression {
     text: String,
-    columns: Vec<Column>,
+    columns: Vec<ColumnRef>,
     /// It is another one each time.
     is_volatile: bool,
     /// It is a literal other than NULL.
@@ -73,7 +73,7 @@ struct Value {
 
 /// What an expression wants of a column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Asked {
+enum ColumnUse {
     #[default]
     Value,
     /// Its value if it has one: `COALESCE(c, ..)`.
@@ -84,7 +84,7 @@ enum Asked {
 
 /// A column that an expression names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Column {
+struct ColumnRef {
     at: Range<usize>,
     /// The table before it, and its name, in lower case.
     of: Option<String>,
@@ -92,7 +92,7 @@ struct Column {
     /// Another expression in its place would mean something else: in a subquery, or where it names no column.
     is_fixed: bool,
     /// What it is asked for.
-    asked: Asked,
+    asked: ColumnUse,
 }
 
 impl Step {
@@ -119,7 +119,7 @@ impl Step {
         let pieces = assignments(sql, &tokens)?.into_iter().zip(&divisible.sets);
         let (mut sets, mut kept) = (Vec::new(), BTreeSet::new());
         for (piece, set) in pieces {
-            let (value, set) = (Value::read(sides(sql, piece)?.1)?, set.to_lowercase());
+            let (value, set) = (Expression::read(sides(sql, piece)?.1)?, set.to_lowercase());
             let is_own = |of: &Option<String>| match of {
                 Some(of) => of.eq_ignore_ascii_case(&called),
                 None => divisible.shown.is_none(),
@@ -132,7 +132,7 @@ impl Step {
             }
         }
         let (from, to) = condition(sql, dialect);
-        let condition = if from == to { None } else { Some(Value::read(sql[from..to].trim())?) };
+        let condition = if from == to { None } else { Some(Expression::read(sql[from..to].trim())?) };
         let mut step = Self {
             tables: text_of(sql, named)?.to_owned(),
             called,
@@ -143,7 +143,8 @@ impl Step {
             others,
             dialect,
         };
-        let moves = |value: &Value| value.columns.iter().any(|read| moving.contains(&read.name) && step.is_own(read));
+        let moves =
+            |value: &Expression| value.columns.iter().any(|read| moving.contains(&read.name) && step.is_own(read));
         let moved: Vec<bool> = step.values().map(moves).collect();
         let values = step.sets.iter_mut().map(|(_, value)| value).chain(&mut step.condition);
         values.zip(moved).for_each(|(value, moved)| value.is_volatile |= moved);
@@ -151,7 +152,7 @@ impl Step {
     }
 
     /// All that it evaluates for a row.
-    fn values(&self) -> impl Iterator<Item = &Value> {
+    fn values(&self) -> impl Iterator<Item = &Expression> {
         self.sets.iter().map(|(_, value)| value).chain(&self.condition)
     }
 
@@ -174,7 +175,7 @@ impl Step {
     }
 
     /// Whether the column is one of the table that changes.
-    fn is_own(&self, column: &Column) -> bool {
+    fn is_own(&self, column: &ColumnRef) -> bool {
         match &column.of {
             Some(of) => of.eq_ignore_ascii_case(&self.called),
             None => !((column.is_fixed || self.joins) && self.others.contains(&column.name)),
@@ -182,14 +183,14 @@ impl Step {
     }
 
     /// The expression with others in the place of columns that were set. `None` where one has none, or cannot stand there.
-    fn with(&self, value: &Value, holds: &Holds, targets: &Targets) -> Option<String> {
+    fn with(&self, value: &Expression, holds: &ColumnValues, targets: &Targets) -> Option<String> {
         let (mut read, mut done) = (String::with_capacity(value.text.len()), 0);
         for column in value.columns.iter().filter(|column| self.is_own(column)) {
             let Some(target) = targets.get(&column.name) else { continue };
             let held = holds[&column.name].as_ref().filter(|_| !column.is_fixed)?;
             read.push_str(&value.text[done..column.at.start]);
             match &target.kind {
-                _ if column.asked == Asked::Null => read.push_str(held),
+                _ if column.asked == ColumnUse::Null => read.push_str(held),
                 Kind::Number(cast) => read.push_str(&format!("CAST({held} AS {cast})")),
                 _ if held == "NULL" => read.push_str(held),
                 Kind::Text if !self.divides(held) => read.push_str(&format!("CONCAT({held})")),
@@ -219,11 +220,11 @@ impl Step {
     /// Whether it looks at what a column holds, and not only whether it is NULL.
     fn looks_into(&self, column: &str) -> bool {
         let mut read = self.values().flat_map(|value| &value.columns);
-        read.any(|read| read.name == column && read.asked == Asked::Value && self.is_own(read))
+        read.any(|read| read.name == column && read.asked == ColumnUse::Value && self.is_own(read))
     }
 }
 
-impl Value {
+impl Expression {
     fn read(text: &str) -> Option<Self> {
         let mut parser = parser(text)?;
         // The word stands for another value later.
@@ -232,7 +233,7 @@ impl Value {
         let mut value = Self { text: text.to_owned(), is_fixed, ..Self::default() };
         value.demand_null(&read);
         let lines = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
-        let mut reader = Reader { value: &mut value, depth: 0, lines, is_word: false, asked: Asked::Value };
+        let mut reader = ColumnVisitor { value: &mut value, depth: 0, lines, is_word: false, asked: ColumnUse::Value };
         if parser.peek_token().token != End::EOF || read.visit(&mut reader).is_break() {
             return None;
         }
@@ -291,18 +292,18 @@ const WITHOUT_BRACKETS: &[&str] = &[
     "utc_timestamp",
 ];
 
-struct Reader<'v> {
-    value: &'v mut Value,
+struct ColumnVisitor<'v> {
+    value: &'v mut Expression,
     depth: usize,
     /// Where each line begins.
     lines: Vec<usize>,
     /// The next name is a word of a function: `MONTH`.
     is_word: bool,
     /// What the next name is asked for.
-    asked: Asked,
+    asked: ColumnUse,
 }
 
-impl Reader<'_> {
+impl ColumnVisitor<'_> {
     fn column(&mut self, names: &[Ident]) -> Option<()> {
         let ((first, last), of) = (names.first().zip(names.last())?, names.iter().rev().nth(1));
         let place = |at: Location| {
@@ -315,12 +316,12 @@ impl Reader<'_> {
         let (of, name) = (of.map(|of| of.value.to_lowercase()), last.value.to_lowercase());
         self.value.is_volatile |= of.is_none() && WITHOUT_BRACKETS.contains(&name.as_str());
         let is_fixed = self.depth > 0 || std::mem::take(&mut self.is_word);
-        self.value.columns.push(Column { at, of, name, is_fixed, asked: std::mem::take(&mut self.asked) });
+        self.value.columns.push(ColumnRef { at, of, name, is_fixed, asked: std::mem::take(&mut self.asked) });
         Some(())
     }
 }
 
-impl Visitor for Reader<'_> {
+impl Visitor for ColumnVisitor<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
@@ -338,15 +339,15 @@ impl Visitor for Reader<'_> {
         match expr {
             Expr::Identifier(name) => read(self.column(std::slice::from_ref(name)))?,
             Expr::CompoundIdentifier(names) => read(self.column(names))?,
-            Expr::IsNull(_) | Expr::IsNotNull(_) => self.asked = Asked::Null,
+            Expr::IsNull(_) | Expr::IsNotNull(_) => self.asked = ColumnUse::Null,
             Expr::Function(function) => {
                 const WITH_WORD: &[&str] = &["default", "get_format", "timestampadd", "timestampdiff", "values"];
                 let name = function.name.to_string().to_lowercase();
                 self.is_word = WITH_WORD.contains(&name.as_str());
                 self.asked = match name.as_str() {
-                    "coalesce" | "ifnull" | "nvl" => Asked::ValueIfAny,
-                    "isnull" => Asked::Null,
-                    _ => Asked::Value,
+                    "coalesce" | "ifnull" | "nvl" => ColumnUse::ValueIfAny,
+                    "isnull" => ColumnUse::Null,
+                    _ => ColumnUse::Value,
                 };
                 // A function that is no built-in one may give another value each time.
                 let reads_a_time = name == "unix_timestamp" && function.args.to_string() != "()";
@@ -354,7 +355,7 @@ impl Visitor for Reader<'_> {
                     || !(self.is_word || gives_one_value(&name) || AGGREGATES.contains(&name.as_str()));
             }
             // What was asked was for the expression that comes right after.
-            _ => self.asked = Asked::Value,
+            _ => self.asked = ColumnUse::Value,
         }
         ControlFlow::Continue(())
     }
@@ -364,9 +365,9 @@ impl Visitor for Reader<'_> {
 pub type Targets = BTreeMap<String, Target>;
 
 /// What columns hold, as expressions over the row. `None`: unknown.
-type Holds = BTreeMap<String, Option<String>>;
+type ColumnValues = BTreeMap<String, Option<String>>;
 
-fn begin(targets: &Targets) -> Holds {
+fn begin(targets: &Targets) -> ColumnValues {
     targets.iter().map(|(column, target)| (column.clone(), target.begun.clone())).collect()
 }
 
@@ -467,7 +468,7 @@ pub fn again(steps: &[&Step], targets: &Targets, gap: Option<&str>) -> Option<St
 /// for those that differ would take another row of theirs where several match.
 fn joined(step: &Step, targets: &Targets, gap: Option<&str>) -> Option<String> {
     let name = |column: &str| format!("{}.{}", quote_name(&step.called), quote_name(column));
-    let is_set = |column: &Column| step.sets().any(|set| *set == column.name) && step.is_own(column);
+    let is_set = |column: &ColumnRef| step.sets().any(|set| *set == column.name) && step.is_own(column);
     let begun = begin(targets);
     let mut all = Vec::new();
     for (column, value) in step.sets.iter().filter(|(column, _)| targets.contains_key(column)) {

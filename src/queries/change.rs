@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, Assignment, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
 
-use super::divide::{self, Divisible, Whole};
+use super::divide::{self, Divisible, WhyNotDivisible};
 use super::syntax::{Name, name, parse, targets};
 use crate::ddl::ast::is_volatile;
 use crate::sql::{Dialect, Token, TokenKind, find_outside, spliced, text_of, tokens};
@@ -50,7 +50,7 @@ pub struct Change {
     pub named: Vec<Name>,
     /// Rows change each for itself, unless the statement [reads its own table](Self::reads_its_own), so that it may run on some of
     /// them and then on the others. Or why it may not.
-    pub divisible: Result<Divisible, Whole>,
+    pub divisible: Result<Divisible, WhyNotDivisible>,
     /// An INSERT that names its rows.
     pub lists: bool,
     /// An UPDATE that changes no row again that it has changed: it sets columns to values that do not depend on them.
@@ -95,7 +95,7 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
     let plain = without_options(&without_sequences(sql, dialect), dialect);
     let sql = plain.as_str();
     let statement = read(sql).or_else(|| read(&joined(sql, dialect)?))?;
-    let mut seen = Seen::default();
+    let mut seen = StatementFacts::default();
     let _ = statement.visit(&mut seen);
     let needs_session = needs_session(sql, dialect);
     let (verb, (changed, divisible)) = match &statement {
@@ -264,14 +264,14 @@ pub(super) const AGGREGATES: &[&str] = &[
 
 /// What a walk over the whole statement finds.
 #[derive(Default)]
-struct Seen {
+struct StatementFacts {
     tables: Vec<Name>,
     aggregates: bool,
     /// What a row gets depends on how many came before it.
     counts: bool,
 }
 
-impl Visitor for Seen {
+impl Visitor for StatementFacts {
     type Break = ();
 
     fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<()> {

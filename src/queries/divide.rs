@@ -18,33 +18,33 @@ pub struct Divisible {
 }
 
 /// Why a statement cannot be divided, as a part of a sentence.
-pub(super) type Whole = &'static str;
+pub(super) type WhyNotDivisible = &'static str;
 
-const ENDS: Whole = "it has LIMIT, ORDER BY or RETURNING";
-const GROUPS: Whole = "its query gives rows that stand for several others, or an order";
-const HOLDS_QUERY: Whole = "a query stands among its tables. Write `SET a = (SELECT ..) WHERE EXISTS (..)`, or put the rows of that query \
+const ENDS: WhyNotDivisible = "it has LIMIT, ORDER BY or RETURNING";
+const GROUPS: WhyNotDivisible = "its query gives rows that stand for several others, or an order";
+const HOLDS_QUERY: WhyNotDivisible = "a query stands among its tables. Write `SET a = (SELECT ..) WHERE EXISTS (..)`, or put the rows of that query \
                             into a table first";
-const LISTS: Whole = "it lists its rows";
-const OF_WHICH: Whole = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
+const LISTS: WhyNotDivisible = "it lists its rows";
+const OF_WHICH: WhyNotDivisible = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
                          name different aliases";
-const SEVERAL: Whole = "it changes several tables";
+const SEVERAL: WhyNotDivisible = "it changes several tables";
 
 /// A table in a list of tables.
 #[derive(Clone)]
-struct Joined {
+struct JoinedTable {
     name: Name,
     /// What its columns are written with, where there are others beside it.
     shown: Option<String>,
 }
 
-impl Joined {
+impl JoinedTable {
     fn divides(self, sets: Vec<String>) -> Divisible {
         Divisible { by: self.name, shown: self.shown, sets }
     }
 }
 
 /// How to divide an INSERT or a REPLACE. `each`: nothing in it gathers rows.
-pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, Whole> {
+pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDivisible> {
     let Some(source) = insert.source.as_deref().filter(|source| !matches!(*source.body, SetExpr::Values(_))) else {
         return Err(LISTS);
     };
@@ -55,7 +55,7 @@ pub(super) fn insert(insert: &Insert, each: bool) -> Result<Divisible, Whole> {
 }
 
 /// How to divide an UPDATE, and the tables that change.
-pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, Whole>) {
+pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
     let list = std::slice::from_ref(&update.table);
     let tables = joined_tables(list);
     let sets: Vec<Name> = update.assignments.iter().flat_map(targets).map(name).collect();
@@ -76,7 +76,7 @@ pub(super) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, Whole>) {
 }
 
 /// How to divide a DELETE, and the tables that lose rows.
-pub(super) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, Whole>) {
+pub(super) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
     let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
     let tables = joined_tables(from);
     let one = match (delete.tables.as_slice(), tables.as_slice()) {
@@ -96,14 +96,14 @@ pub(super) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, Whole>) {
 }
 
 /// The tables of a list, without queries that stand among them.
-fn joined_tables(list: &[TableWithJoins]) -> Vec<Joined> {
+fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
     let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
     let all = list.iter().flat_map(factors);
     all.filter_map(|factor| match factor {
         TableFactor::Table { name: table, alias, .. } => {
             let name = name(table);
             let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
-            Some(Joined { name, shown: (!alone).then_some(shown) })
+            Some(JoinedTable { name, shown: (!alone).then_some(shown) })
         }
         _ => None,
     })
@@ -111,13 +111,13 @@ fn joined_tables(list: &[TableWithJoins]) -> Vec<Joined> {
 }
 
 /// The one whose columns are written with that name; `None` where there are several.
-fn one_of(tables: &[Joined], shown: &str) -> Option<Joined> {
+fn one_of(tables: &[JoinedTable], shown: &str) -> Option<JoinedTable> {
     let mut found = tables.iter().filter(|table| table.shown.as_deref().unwrap_or(&table.name.1) == shown);
     found.next().filter(|_| found.next().is_none()).cloned()
 }
 
 /// Those that change: one, or any of them.
-fn changed(one: Option<&Joined>, all: &[Joined]) -> Vec<Name> {
+fn changed(one: Option<&JoinedTable>, all: &[JoinedTable]) -> Vec<Name> {
     one.map_or_else(|| all.iter().map(|table| table.name.clone()).collect(), |one| vec![one.name.clone()])
 }
 
@@ -127,7 +127,7 @@ fn holds_no_query(list: &[TableWithJoins]) -> bool {
 }
 
 /// The first table of a query that gives rows for each of its rows, or none.
-fn first_table(query: &Query) -> Option<Joined> {
+fn first_table(query: &Query) -> Option<JoinedTable> {
     let SetExpr::Select(select) = &*query.body else { return None };
     let grouped = match &select.group_by {
         ast::GroupByExpr::Expressions(by, _) => !by.is_empty(),

@@ -5,7 +5,7 @@ use crate::sql::{Dialect, Lexer, TokenKind, quote_name, unquote};
 
 /// What became of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum QueryForm {
     /// It uses nothing.
     Nothing,
     /// A query, or a change of rows.
@@ -16,7 +16,7 @@ pub(super) enum Form {
     Unread,
 }
 
-struct Piece {
+struct PlainToken {
     text: String,
     /// A word without quotes, in upper case; empty for all others.
     word: String,
@@ -26,7 +26,7 @@ struct Piece {
     value: bool,
 }
 
-impl Piece {
+impl PlainToken {
     fn is(&self, word: &str) -> bool {
         self.word == word
     }
@@ -37,7 +37,7 @@ const AFTER_INTO: &[&str] =
     &["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "FOR", "LOCK", "UNION", "EXCEPT", "INTERSECT", "PROCEDURE"];
 
 /// Words after SELECT, INSERT, ... that say how it is done, and not with what.
-const MANNERS: &[&str] = &[
+const MODIFIERS: &[&str] = &[
     "DELAYED",
     "HIGH_PRIORITY",
     "LOW_PRIORITY",
@@ -52,50 +52,52 @@ const MANNERS: &[&str] = &[
 ];
 
 /// A plain query that uses what the text uses.
-pub(super) fn plain(sql: &str, dialect: Dialect) -> (Form, String) {
+pub(super) fn plain(sql: &str, dialect: Dialect) -> (QueryForm, String) {
     let mut pieces = pieces(sql, dialect);
-    let mut form = Form::Query;
-    let Some(first) = pieces.first().map(|piece| piece.word.clone()) else { return (Form::Nothing, String::new()) };
+    let mut form = QueryForm::Query;
+    let Some(first) = pieces.first().map(|piece| piece.word.clone()) else {
+        return (QueryForm::Nothing, String::new());
+    };
     let second = pieces.get(1).map(|piece| piece.word.clone()).unwrap_or_default();
-    let find = |pieces: &[Piece], word: &str| pieces.iter().position(|piece| piece.is(word));
+    let find = |pieces: &[PlainToken], word: &str| pieces.iter().position(|piece| piece.is(word));
     match first.as_str() {
         "OPEN" | "FETCH" | "CLOSE" | "LEAVE" | "ITERATE" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "START" | "BEGIN"
         | "RELEASE" | "DEALLOCATE" | "RESIGNAL" | "SIGNAL" | "GET" | "UNLOCK" | "KILL" | "SHUTDOWN" | "FLUSH"
         | "ADMINISTRATOR" | "XA" | "GOTO" | "EXIT" | "CONTINUE" | "NULL" | "RAISE" | "PING" | "QUIT" => {
-            return (Form::Nothing, String::new());
+            return (QueryForm::Nothing, String::new());
         }
         "SET" if second == "STATEMENT" => match find(&pieces, "FOR") {
             Some(at) => _ = pieces.drain(..=at),
-            None => return (Form::Unread, String::new()),
+            None => return (QueryForm::Unread, String::new()),
         },
         "SET" | "RETURN" | "DO" | "CALL" => {
             let without_arguments = first == "CALL" && !pieces.iter().any(|piece| piece.text == "(");
             pieces.first_mut().into_iter().for_each(|piece| "SELECT".clone_into(&mut piece.text));
             if without_arguments {
-                pieces.push(Piece { text: "()".to_owned(), word: String::new(), apart: false, value: false });
+                pieces.push(PlainToken { text: "()".to_owned(), word: String::new(), apart: false, value: false });
             }
         }
         "DECLARE" if find(&pieces, "TYPE").is_some_and(|at| pieces.get(at + 1).is_some_and(|next| next.is("OF"))) => {
-            return (Form::Unread, String::new());
+            return (QueryForm::Unread, String::new());
         }
         "DECLARE" => match (find(&pieces, "CURSOR"), find(&pieces, "DEFAULT")) {
             (Some(_), _) => match find(&pieces, "FOR") {
                 Some(at) => {
                     pieces.drain(..=at);
-                    form = Form::Counted;
+                    form = QueryForm::Counted;
                 }
-                None => return (Form::Unread, String::new()),
+                None => return (QueryForm::Unread, String::new()),
             },
             (None, Some(at)) => {
                 pieces.drain(..at);
                 "SELECT".clone_into(&mut pieces[0].text);
             }
-            _ => return (Form::Nothing, String::new()),
+            _ => return (QueryForm::Nothing, String::new()),
         },
         _ => {}
     }
     if without_variables(&mut pieces) {
-        form = Form::Counted;
+        form = QueryForm::Counted;
     }
     simplify(&mut pieces);
     let mut text = String::with_capacity(sql.len());
@@ -109,8 +111,8 @@ pub(super) fn plain(sql: &str, dialect: Dialect) -> (Form, String) {
 }
 
 /// Literals and variables as such that every parser knows, names in backquotes, no comments.
-fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
-    let mut pieces: Vec<Piece> = Vec::new();
+fn pieces(sql: &str, dialect: Dialect) -> Vec<PlainToken> {
+    let mut pieces: Vec<PlainToken> = Vec::new();
     let mut end = 0;
     for token in Lexer::new(sql, dialect).significant() {
         let written = token.text(sql);
@@ -133,11 +135,11 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
             TokenKind::Number | TokenKind::Variable => "1".to_owned(),
             _ => written.to_owned(),
         };
-        let dots = |piece: &Piece| piece.text == ".";
+        let dots = |piece: &PlainToken| piece.text == ".";
         if text == "." && !apart && pieces.len() > 1 && pieces[pieces.len() - 2..].iter().all(dots) {
             // A digest leaves out the rest of a list.
             pieces.truncate(pieces.len() - 2);
-            pieces.push(Piece { text: "?".to_owned(), word, apart: true, value: true });
+            pieces.push(PlainToken { text: "?".to_owned(), word, apart: true, value: true });
             continue;
         }
         if text == "=" && !apart && pieces.last().is_some_and(|last| last.text == ":") {
@@ -150,7 +152,7 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<Piece> {
             continue;
         }
         let apart = apart || !token.is_punct(b'.') && needs_space(&pieces);
-        pieces.push(Piece { text, word, apart, value });
+        pieces.push(PlainToken { text, word, apart, value });
         // So does the first row.
         if let [.., first, value, close, comma, open, next, end] = &pieces[..]
             && (first.text.as_str(), open.text.as_str()) == ("(", "(")
@@ -186,12 +188,12 @@ pub(super) fn shown(sql: &str, dialect: Dialect) -> String {
 }
 
 /// What stood for something shorter must not grow together with what follows.
-fn needs_space(pieces: &[Piece]) -> bool {
+fn needs_space(pieces: &[PlainToken]) -> bool {
     pieces.last().is_some_and(|last| last.text == "1" || last.text == "''")
 }
 
 /// Takes the variables after INTO away; gives whether there were any.
-fn without_variables(pieces: &mut Vec<Piece>) -> bool {
+fn without_variables(pieces: &mut Vec<PlainToken>) -> bool {
     let mut found = false;
     let Some(select) = pieces.iter().position(|piece| piece.is("SELECT")) else { return false };
     let mut at = select;
@@ -205,7 +207,7 @@ fn without_variables(pieces: &mut Vec<Piece>) -> bool {
     found
 }
 
-fn simplify(pieces: &mut Vec<Piece>) {
+fn simplify(pieces: &mut Vec<PlainToken>) {
     if pieces.first().is_some_and(|first| first.is("UPDATE")) {
         let set = pieces.iter().position(|piece| piece.is("SET")).unwrap_or(0);
         let mut depth = 0_usize;
@@ -231,7 +233,7 @@ fn simplify(pieces: &mut Vec<Piece>) {
         // A column may have such a name: then a comma, a dot or FROM follows.
         let named =
             pieces.get(at + 1).is_none_or(|next| matches!(next.text.as_str(), "," | "." | "=") || next.is("FROM"));
-        if after && MANNERS.contains(&pieces[at].word.as_str()) && (!named || pieces[at - 1].is("DELETE")) {
+        if after && MODIFIERS.contains(&pieces[at].word.as_str()) && (!named || pieces[at - 1].is("DELETE")) {
             pieces.remove(at);
         } else {
             at += 1;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::Verb;
 use super::plain::words;
-use super::uses::{Around, Known, Reading, Uses, lower, results, used};
+use super::uses::{Known, ProgramContext, Reading, Uses, lower, results, used};
 use crate::ddl::ast::{Kind, Statement};
 use crate::sql::{self, Dialect, Parentheses, Span, TableName, Token, TokenKind, comma_separated, text_of, tokens};
 use crate::verify::{Object, ObjectKind};
@@ -29,7 +29,7 @@ pub struct Program {
 const HEADS: [&str; 2] = ["CREATE PROCEDURE p() ", "CREATE FUNCTION f() "];
 
 /// Words between which conditions stand.
-const JOINTS: &[&str] = &[
+const CONTROL_WORDS: &[&str] = &[
     "BEGIN", "CASE", "DO", "ELSE", "ELSEIF", "ELSIF", "END", "FOR", "IF", "IN", "LOOP", "REPEAT", "THEN", "UNTIL",
     "WHEN", "WHILE",
 ];
@@ -97,7 +97,8 @@ impl Program {
     pub fn uses(&self, known: &Known) -> Uses {
         let database = Some(self.object.database.as_str());
         let reading = Reading { dialect: self.dialect, database, known };
-        let mut around = Around { row_of: self.on.as_ref().map(|(table, _)| lower(table)), locals: HashSet::new() };
+        let mut around =
+            ProgramContext { row_of: self.on.as_ref().map(|(table, _)| lower(table)), locals: HashSet::new() };
         if self.object.kind == ObjectKind::View {
             return used(&self.text, &reading, &around);
         }
@@ -175,9 +176,9 @@ fn conditions<'t>(text: &'t str, begin: usize, all: &[Token], statements: &[Span
     for token in all.iter().filter(|token| token.span.start as usize >= begin) {
         while statements.next_if(|span| span.end <= token.span.start).is_some() {}
         let inside = statements.peek().is_some_and(|span| span.start <= token.span.start);
-        let joint = parentheses.outside(*token)
-            && (matches!(token.kind, TokenKind::Punct(b';' | b':')) || token.is_any(text, JOINTS));
-        if inside || joint {
+        let is_control = parentheses.outside(*token)
+            && (matches!(token.kind, TokenKind::Punct(b';' | b':')) || token.is_any(text, CONTROL_WORDS));
+        if inside || is_control {
             found.extend(text_of(text, &open));
             open.clear();
             parentheses = Parentheses::default();

@@ -10,7 +10,7 @@ use sqlparser::ast::{
 };
 
 use super::Verb;
-use super::plain::{Form, plain, words};
+use super::plain::{QueryForm, plain, words};
 use super::syntax::{self, factors, parse, targets};
 use crate::sql::{Dialect, TableName};
 
@@ -163,34 +163,34 @@ impl Uses {
 
 /// What a query uses, or a change of rows.
 pub fn uses(sql: &str, reading: &Reading<'_>) -> Uses {
-    used(sql, reading, &Around::default())
+    used(sql, reading, &ProgramContext::default())
 }
 
 /// What stands around a statement of a stored program.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Around {
+pub(super) struct ProgramContext {
     /// The table of the trigger, for NEW and OLD.
     pub(super) row_of: Option<TableName>,
     /// Variables and parameters: they come before columns of the same name.
     pub(super) locals: HashSet<String>,
 }
 
-pub(super) fn used(sql: &str, reading: &Reading<'_>, around: &Around) -> Uses {
+pub(super) fn used(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
     let (form, text) = plain(sql, reading.dialect);
     let parsed = match form {
-        Form::Nothing => return Uses::default(),
-        Form::Query | Form::Counted => parse(&text),
-        Form::Unread => None,
+        QueryForm::Nothing => return Uses::default(),
+        QueryForm::Query | QueryForm::Counted => parse(&text),
+        QueryForm::Unread => None,
     };
     let Some(statements) = parsed else { return unread(sql, reading, around) };
     let mut resolver = Resolver::new(reading, around);
-    resolver.stars = if form == Form::Counted { Stars::Counted } else { Stars::Read };
+    resolver.stars = if form == QueryForm::Counted { Stars::Counted } else { Stars::Read };
     let _ = statements.visit(&mut resolver);
     resolver.uses
 }
 
 /// What could not be read is searched by words. NEW and OLD say themselves what they mean.
-fn unread(sql: &str, reading: &Reading<'_>, around: &Around) -> Uses {
+fn unread(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
     let mut uses = Uses::default();
     let words = words(sql, reading.dialect);
     if let Some(table) = &around.row_of {
@@ -215,16 +215,16 @@ enum Stars {
 
 /// A table in FROM, by the name that it has there.
 #[derive(Clone, Debug)]
-struct Source {
+struct TableSource {
     alias: String,
-    of: Of,
+    of: SourceKind,
 }
 
 #[derive(Clone, Debug)]
-enum Of {
+enum SourceKind {
     Table(TableName),
     /// A subquery: the columns that it names, and the tables that it passes on with `*`.
-    Made(Vec<String>, Vec<Source>),
+    Made(Vec<String>, Vec<TableSource>),
     /// NEW and OLD, which are never left out.
     Row(TableName),
 }
@@ -241,8 +241,8 @@ enum Hit {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Scope {
-    sources: Vec<Source>,
+struct QueryScope {
+    sources: Vec<TableSource>,
     /// What the query calls its own results: ORDER BY means them first.
     results: Vec<String>,
     /// Nothing outside of it can be meant.
@@ -251,34 +251,37 @@ struct Scope {
 
 struct Resolver<'a> {
     reading: &'a Reading<'a>,
-    around: &'a Around,
+    around: &'a ProgramContext,
     uses: Uses,
-    scopes: Vec<Scope>,
+    scopes: Vec<QueryScope>,
     /// What WITH names.
-    with: Vec<Source>,
+    with: Vec<TableSource>,
     /// The length of `with` and the meaning of `*` outside of each query that is open.
     open: Vec<(usize, Stars)>,
     stars: Stars,
     next: Option<Stars>,
-    last: Scope,
+    last: QueryScope,
     /// The query of an INSERT does not see the table that it fills.
     filling: bool,
 }
 
 impl<'a> Resolver<'a> {
-    fn new(reading: &'a Reading<'a>, around: &'a Around) -> Self {
-        let row = |table: &TableName, alias: &str| Source { alias: alias.to_owned(), of: Of::Row(table.clone()) };
+    fn new(reading: &'a Reading<'a>, around: &'a ProgramContext) -> Self {
+        let row = |table: &TableName, alias: &str| TableSource {
+            alias: alias.to_owned(),
+            of: SourceKind::Row(table.clone()),
+        };
         let rows = around.row_of.iter().flat_map(|table| [row(table, "new"), row(table, "old")]);
         Self {
             reading,
             around,
             uses: Uses::default(),
-            scopes: vec![Scope { sources: rows.collect(), ..Scope::default() }],
+            scopes: vec![QueryScope { sources: rows.collect(), ..QueryScope::default() }],
             with: Vec::new(),
             open: Vec::new(),
             stars: Stars::Read,
             next: None,
-            last: Scope::default(),
+            last: QueryScope::default(),
             filling: false,
         }
     }
@@ -289,47 +292,47 @@ impl<'a> Resolver<'a> {
         TableName::new(database.to_lowercase(), table.to_lowercase())
     }
 
-    fn sources(&self, tables: &[TableWithJoins]) -> Vec<Source> {
+    fn sources(&self, tables: &[TableWithJoins]) -> Vec<TableSource> {
         tables.iter().flat_map(|table| self.joined(table)).collect()
     }
 
-    fn joined(&self, table: &TableWithJoins) -> Vec<Source> {
+    fn joined(&self, table: &TableWithJoins) -> Vec<TableSource> {
         factors(table).flat_map(|factor| self.source(factor)).collect()
     }
 
-    fn source(&self, factor: &TableFactor) -> Vec<Source> {
+    fn source(&self, factor: &TableFactor) -> Vec<TableSource> {
         match factor {
             TableFactor::Table { name, alias, .. } => {
                 let table = self.table(name);
                 let alias = alias.as_ref().map_or_else(|| table.table.clone(), |alias| folded(&alias.name));
                 let with = self.with_named(name).map(|with| with.of.clone());
-                vec![Source { alias, of: with.unwrap_or(Of::Table(table)) }]
+                vec![TableSource { alias, of: with.unwrap_or(SourceKind::Table(table)) }]
             }
             TableFactor::Derived { subquery, alias, .. } => {
                 let Some(alias) = alias else { return Vec::new() };
                 let columns = alias.columns.iter().map(|column| folded(&column.name)).collect();
-                vec![Source { alias: folded(&alias.name), of: self.made(subquery, columns) }]
+                vec![TableSource { alias: folded(&alias.name), of: self.made(subquery, columns) }]
             }
             TableFactor::NestedJoin { table_with_joins, .. } => self.joined(table_with_joins),
             TableFactor::JsonTable { columns: _, alias: Some(alias), .. } => {
-                vec![Source { alias: folded(&alias.name), of: Of::Made(Vec::new(), Vec::new()) }]
+                vec![TableSource { alias: folded(&alias.name), of: SourceKind::Made(Vec::new(), Vec::new()) }]
             }
             _ => Vec::new(),
         }
     }
 
-    fn with_named(&self, name: &ObjectName) -> Option<&Source> {
+    fn with_named(&self, name: &ObjectName) -> Option<&TableSource> {
         let [only] = name.0.as_slice() else { return None };
         let only = folded(only.as_ident()?);
         self.with.iter().rev().find(|with| with.alias == only)
     }
 
     /// The columns that a subquery has for those who read it.
-    fn made(&self, query: &Query, named: Vec<String>) -> Of {
+    fn made(&self, query: &Query, named: Vec<String>) -> SourceKind {
         if !named.is_empty() {
-            return Of::Made(named, Vec::new());
+            return SourceKind::Made(named, Vec::new());
         }
-        let Some(select) = first_select(&query.body) else { return Of::Made(Vec::new(), Vec::new()) };
+        let Some(select) = first_select(&query.body) else { return SourceKind::Made(Vec::new(), Vec::new()) };
         let mut through = Vec::new();
         for item in &select.projection {
             match item {
@@ -341,18 +344,18 @@ impl<'a> Resolver<'a> {
                 _ => {}
             }
         }
-        Of::Made(select.projection.iter().filter_map(result_name).collect(), through)
+        SourceKind::Made(select.projection.iter().filter_map(result_name).collect(), through)
     }
 
-    fn look(&self, source: &Source, column: &str) -> Hit {
+    fn look(&self, source: &TableSource, column: &str) -> Hit {
         match &source.of {
-            Of::Table(table) | Of::Row(table) => match self.reading.known.get(table) {
+            SourceKind::Table(table) | SourceKind::Row(table) => match self.reading.known.get(table) {
                 Some(columns) if columns.contains(column) => Hit::In(table.clone()),
                 Some(_) => Hit::None,
                 None => Hit::Perhaps(table.clone()),
             },
-            Of::Made(named, _) if named.iter().any(|name| name == column) => Hit::Made,
-            Of::Made(_, through) => {
+            SourceKind::Made(named, _) if named.iter().any(|name| name == column) => Hit::Made,
+            SourceKind::Made(_, through) => {
                 let mut found = Hit::None;
                 for source in through {
                     match self.look(source, column) {
@@ -381,10 +384,10 @@ impl<'a> Resolver<'a> {
     }
 
     fn qualified(&self, database: Option<&String>, alias: &str, column: &str) -> Option<(TableName, String)> {
-        let is = |source: &&Source| {
+        let is = |source: &&TableSource| {
             source.alias == alias
                 && database.is_none_or(|database| match &source.of {
-                    Of::Table(table) => table.database == *database || table.database.is_empty(),
+                    SourceKind::Table(table) => table.database == *database || table.database.is_empty(),
                     _ => false,
                 })
         };
@@ -407,7 +410,7 @@ impl<'a> Resolver<'a> {
             }
             let mut sure = Vec::new();
             let mut made = false;
-            let named = scope.sources.iter().filter(|source| !matches!(source.of, Of::Row(_)));
+            let named = scope.sources.iter().filter(|source| !matches!(source.of, SourceKind::Row(_)));
             for source in named {
                 match self.look(source, column) {
                     Hit::In(table) => sure.push(table),
@@ -438,7 +441,7 @@ impl<'a> Resolver<'a> {
         for table in tables {
             for (number, join) in table.joins.iter().enumerate() {
                 let Some(JoinConstraint::Using(columns)) = constraint(&join.join_operator) else { continue };
-                let before: Vec<Source> =
+                let before: Vec<TableSource> =
                     factors(table).take(number + 1).flat_map(|factor| self.source(factor)).collect();
                 let columns: Vec<String> = columns.iter().map(|name| self.table(name).table).collect();
                 for column in columns {
@@ -459,9 +462,9 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn every(&mut self, source: &Source) {
+    fn every(&mut self, source: &TableSource) {
         match &source.of {
-            Of::Table(table) => {
+            SourceKind::Table(table) => {
                 if self.stars != Stars::Ignored {
                     self.uses.every.insert(table.clone());
                 }
@@ -469,8 +472,8 @@ impl<'a> Resolver<'a> {
                     self.uses.counted.insert(table.clone());
                 }
             }
-            Of::Made(_, through) => through.iter().for_each(|source| self.every(source)),
-            Of::Row(_) => {}
+            SourceKind::Made(_, through) => through.iter().for_each(|source| self.every(source)),
+            SourceKind::Row(_) => {}
         }
     }
 
@@ -484,8 +487,8 @@ impl<'a> Resolver<'a> {
     fn insert(&mut self, insert: &ast::Insert) {
         let TableObject::TableName(name) = &insert.table else { return };
         let table = self.table(name);
-        let source = Source { alias: table.table.clone(), of: Of::Table(table.clone()) };
-        self.scopes.push(Scope { sources: vec![source], ..Scope::default() });
+        let source = TableSource { alias: table.table.clone(), of: SourceKind::Table(table.clone()) };
+        self.scopes.push(QueryScope { sources: vec![source], ..QueryScope::default() });
         self.uses.written.insert((table.clone(), Verb::Insert));
         if insert.replace_into {
             self.uses.written.insert((table.clone(), Verb::Delete));
@@ -519,14 +522,14 @@ impl<'a> Resolver<'a> {
             sources = using;
         }
         for source in &sources {
-            if let Of::Table(table) = &source.of
+            if let SourceKind::Table(table) = &source.of
                 && (named.is_empty() || named.contains(&source.alias))
             {
                 self.uses.written.insert((table.clone(), Verb::Delete));
             }
         }
         self.using(from);
-        self.scopes.push(Scope { sources, ..Scope::default() });
+        self.scopes.push(QueryScope { sources, ..QueryScope::default() });
     }
 
     fn called(&mut self, function: &ast::Function) {
@@ -557,11 +560,11 @@ impl Visitor for Resolver<'_> {
                 let tables = std::slice::from_ref(&update.table);
                 let sources = self.sources(tables);
                 self.using(tables);
-                self.scopes.push(Scope { sources, ..Scope::default() });
+                self.scopes.push(QueryScope { sources, ..QueryScope::default() });
                 self.assigned(&update.assignments);
             }
             Statement::Delete(delete) => self.delete(delete),
-            _ => self.scopes.push(Scope::default()),
+            _ => self.scopes.push(QueryScope::default()),
         }
         ControlFlow::Continue(())
     }
@@ -587,7 +590,7 @@ impl Visitor for Resolver<'_> {
                 self.uses.keys.extend(names.map(|key| (table.clone(), key)));
             }
             TableFactor::Derived { lateral, .. } => {
-                self.scopes.push(Scope { closed: !lateral, ..Scope::default() });
+                self.scopes.push(QueryScope { closed: !lateral, ..QueryScope::default() });
                 // The outer query names the columns that it needs from the subquery.
                 self.next = Some(Stars::Read);
             }
@@ -606,7 +609,7 @@ impl Visitor for Resolver<'_> {
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
         self.open.push((self.with.len(), self.stars));
         let fills = std::mem::take(&mut self.filling) && !matches!(*query.body, SetExpr::Values(_));
-        self.scopes.push(Scope { closed: fills, ..Scope::default() });
+        self.scopes.push(QueryScope { closed: fills, ..QueryScope::default() });
         if let Some(stars) = self.next.take() {
             self.stars = stars;
         }
@@ -616,7 +619,7 @@ impl Visitor for Resolver<'_> {
         for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
             let columns = cte.alias.columns.iter().map(|column| folded(&column.name)).collect();
             let of = self.made(&cte.query, columns);
-            self.with.push(Source { alias: folded(&cte.alias.name), of });
+            self.with.push(TableSource { alias: folded(&cte.alias.name), of });
         }
         ControlFlow::Continue(())
     }
@@ -643,7 +646,7 @@ impl Visitor for Resolver<'_> {
                 _ => {}
             }
         }
-        self.scopes.push(Scope { sources, ..Scope::default() });
+        self.scopes.push(QueryScope { sources, ..QueryScope::default() });
         ControlFlow::Continue(())
     }
 

@@ -26,7 +26,7 @@ pub(super) const CHARACTERISTICS: &[&str] = &[
 
 /// What is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Block {
+enum BlockKind {
     Begin,
     If,
     CaseStatement,
@@ -44,7 +44,7 @@ enum Block {
 
 /// What has a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Program {
+enum ProgramKind {
     Procedure,
     Function,
     Trigger,
@@ -60,9 +60,9 @@ enum Head {
     /// CREATE or ALTER, the kind of object not read yet.
     Create,
     /// The kind of object, but not its name.
-    Unnamed(Program),
+    Unnamed(ProgramKind),
     /// The name. What follows, up to the body, holds no statement.
-    Named(Program),
+    Named(ProgramKind),
     /// A function's RETURNS, or Oracle's RETURN: from here on RETURN begins the body.
     Returns,
     /// BEGIN: a transaction unless NOT ATOMIC follows.
@@ -79,7 +79,7 @@ enum Head {
 
 /// What the next token may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum At {
+enum Expected {
     /// The first of a statement.
     Statement,
     /// The first of the statement that a handler runs.
@@ -96,9 +96,9 @@ enum At {
 #[derive(Clone, Debug)]
 pub(super) struct Blocks {
     head: Head,
-    open: Vec<Block>,
+    open: Vec<BlockKind>,
     oracle: bool,
-    at: At,
+    at: Expected,
     /// The next word is a name, whatever it looks like.
     name_follows: bool,
     /// Open parentheses before a body.
@@ -107,7 +107,7 @@ pub(super) struct Blocks {
 
 impl Blocks {
     pub(super) fn new(oracle: bool) -> Self {
-        let (head, at) = (Head::Start, At::Statement);
+        let (head, at) = (Head::Start, Expected::Statement);
         Self { head, open: Vec::new(), oracle, at, name_follows: false, parentheses: 0 }
     }
 
@@ -140,7 +140,7 @@ impl Blocks {
 
     fn body(&mut self) {
         self.head = Head::Body;
-        self.at = At::Statement;
+        self.at = Expected::Statement;
     }
 
     /// The body, of which this is the first word.
@@ -152,17 +152,17 @@ impl Blocks {
     /// A block without a name, after its BEGIN.
     fn anonymous(&mut self) {
         self.body();
-        self.push(Block::Begin, At::Statement);
+        self.push(BlockKind::Begin, Expected::Statement);
     }
 
-    fn push(&mut self, block: Block, then: At) {
+    fn push(&mut self, block: BlockKind, then: Expected) {
         self.open.push(block);
         self.at = then;
     }
 
     /// Whether the next token may be the first of a statement.
     pub(super) fn starts(&self) -> bool {
-        matches!(self.at, At::Statement | At::Handled)
+        matches!(self.at, Expected::Statement | Expected::Handled)
     }
 
     /// A token that is neither a word nor a semicolon; `punct` where it is a single character.
@@ -181,17 +181,17 @@ impl Blocks {
         match punct {
             Some(b'.') => {
                 self.name_follows = true;
-                self.at = At::Within;
+                self.at = Expected::Within;
             }
             // After a label; the `=` of `:=` takes it back.
-            Some(b':') => self.at = At::Statement,
+            Some(b':') => self.at = Expected::Statement,
             // <<label>>
             Some(b'<') if self.starts() => self.name_follows = true,
             Some(b'>') if self.starts() => {}
-            Some(b',') if matches!(self.at, At::Handled | At::Condition) => self.at = At::Condition,
+            Some(b',') if matches!(self.at, Expected::Handled | Expected::Condition) => self.at = Expected::Condition,
             None if self.name_follows => self.name_follows = false,
-            None if self.at == At::Condition => self.at = At::Handled,
-            _ => self.at = At::Within,
+            None if self.at == Expected::Condition => self.at = Expected::Handled,
+            _ => self.at = Expected::Within,
         }
     }
 
@@ -243,11 +243,11 @@ impl Blocks {
 
     fn object(&mut self, word: &[u8]) {
         self.head = match word {
-            b"PROCEDURE" => Head::Unnamed(Program::Procedure),
-            b"FUNCTION" => Head::Unnamed(Program::Function),
-            b"TRIGGER" => Head::Unnamed(Program::Trigger),
-            b"EVENT" => Head::Unnamed(Program::Event),
-            b"PACKAGE" => Head::Unnamed(Program::Package),
+            b"PROCEDURE" => Head::Unnamed(ProgramKind::Procedure),
+            b"FUNCTION" => Head::Unnamed(ProgramKind::Function),
+            b"TRIGGER" => Head::Unnamed(ProgramKind::Trigger),
+            b"EVENT" => Head::Unnamed(ProgramKind::Event),
+            b"PACKAGE" => Head::Unnamed(ProgramKind::Package),
             b"OR" | b"REPLACE" | b"DEFINER" | b"AGGREGATE" => Head::Create,
             _ => Head::Simple,
         };
@@ -258,20 +258,20 @@ impl Blocks {
         let Head::Unnamed(program) = self.head else { return };
         self.parentheses = 0;
         self.head = Head::Named(program);
-        self.at = At::Within;
-        if program == Program::Package {
+        self.at = Expected::Within;
+        if program == ProgramKind::Package {
             self.body();
-            self.open.push(Block::Package);
+            self.open.push(BlockKind::Package);
         }
     }
 
-    fn after_name(&mut self, program: Program, word: &[u8]) {
+    fn after_name(&mut self, program: ProgramKind, word: &[u8]) {
         match (program, word) {
-            (Program::Procedure | Program::Function, b"AS" | b"IS") => self.declarations(),
-            (Program::Function, b"RETURNS" | b"RETURN") => self.head = Head::Returns,
-            (Program::Procedure, _) if CHARACTERISTICS.iter().any(|known| known.as_bytes() == word) => {}
-            (Program::Procedure, _) => self.begins_body(word),
-            (Program::Trigger, b"ROW") | (Program::Event, b"DO") => self.body(),
+            (ProgramKind::Procedure | ProgramKind::Function, b"AS" | b"IS") => self.declarations(),
+            (ProgramKind::Function, b"RETURNS" | b"RETURN") => self.head = Head::Returns,
+            (ProgramKind::Procedure, _) if CHARACTERISTICS.iter().any(|known| known.as_bytes() == word) => {}
+            (ProgramKind::Procedure, _) => self.begins_body(word),
+            (ProgramKind::Trigger, b"ROW") | (ProgramKind::Event, b"DO") => self.body(),
             _ => {}
         }
     }
@@ -287,62 +287,64 @@ impl Blocks {
 
     fn declarations(&mut self) {
         self.body();
-        self.open.push(Block::Declarations);
+        self.open.push(BlockKind::Declarations);
     }
 
     fn within_body(&mut self, word: &[u8]) {
         let starts = self.starts();
-        let at = std::mem::replace(&mut self.at, At::Within);
+        let at = std::mem::replace(&mut self.at, Expected::Within);
         let top = self.open.last().copied();
         match word {
-            b"FOR" if at == At::Handler => self.at = At::Condition,
+            b"FOR" if at == Expected::Handler => self.at = Expected::Condition,
             // NOT FOUND, SQLSTATE VALUE '..'
-            b"NOT" | b"SQLSTATE" | b"VALUE" if at == At::Condition => self.at = At::Condition,
-            _ if at == At::Condition => self.at = At::Handled,
-            b"HANDLER" if !starts => self.at = At::Handler,
+            b"NOT" | b"SQLSTATE" | b"VALUE" if at == Expected::Condition => self.at = Expected::Condition,
+            _ if at == Expected::Condition => self.at = Expected::Handled,
+            b"HANDLER" if !starts => self.at = Expected::Handler,
             b"BEGIN" if starts => self.begin(at, top),
             // BEGIN NOT ATOMIC, and the head of a package.
-            b"NOT" | b"ATOMIC" if starts => self.at = At::Statement,
-            b"AS" | b"IS" if top == Some(Block::Package) => self.at = At::Statement,
+            b"NOT" | b"ATOMIC" if starts => self.at = Expected::Statement,
+            b"AS" | b"IS" if top == Some(BlockKind::Package) => self.at = Expected::Statement,
             b"FOLLOWS" | b"PRECEDES" if starts && !self.is_open() => {
-                self.at = At::Statement;
+                self.at = Expected::Statement;
                 self.name_follows = true;
             }
-            b"PROCEDURE" if top == Some(Block::Package) => self.head = Head::Unnamed(Program::Procedure),
-            b"FUNCTION" if top == Some(Block::Package) => self.head = Head::Unnamed(Program::Function),
-            b"DECLARE" if self.oracle && starts && top != Some(Block::Declarations) => self.declarations(),
-            b"IF" if starts => self.push(Block::If, At::Within),
-            b"CASE" if starts => self.push(Block::CaseStatement, At::Within),
-            b"CASE" => self.push(Block::CaseExpression, At::Within),
-            b"LOOP" if starts => self.push(Block::Loop, At::Statement),
-            b"WHILE" if starts => self.push(Block::While, At::Within),
-            b"REPEAT" if starts => self.push(Block::Repeat, At::Statement),
-            b"FOR" if starts => self.push(Block::For, At::Within),
-            b"DO" | b"LOOP" if matches!(top, Some(Block::While | Block::For)) && !starts => self.at = At::Statement,
-            b"THEN" | b"ELSE" if top != Some(Block::CaseExpression) => self.at = At::Statement,
-            b"UNTIL" if starts && top == Some(Block::Repeat) => {
+            b"PROCEDURE" if top == Some(BlockKind::Package) => self.head = Head::Unnamed(ProgramKind::Procedure),
+            b"FUNCTION" if top == Some(BlockKind::Package) => self.head = Head::Unnamed(ProgramKind::Function),
+            b"DECLARE" if self.oracle && starts && top != Some(BlockKind::Declarations) => self.declarations(),
+            b"IF" if starts => self.push(BlockKind::If, Expected::Within),
+            b"CASE" if starts => self.push(BlockKind::CaseStatement, Expected::Within),
+            b"CASE" => self.push(BlockKind::CaseExpression, Expected::Within),
+            b"LOOP" if starts => self.push(BlockKind::Loop, Expected::Statement),
+            b"WHILE" if starts => self.push(BlockKind::While, Expected::Within),
+            b"REPEAT" if starts => self.push(BlockKind::Repeat, Expected::Statement),
+            b"FOR" if starts => self.push(BlockKind::For, Expected::Within),
+            b"DO" | b"LOOP" if matches!(top, Some(BlockKind::While | BlockKind::For)) && !starts => {
+                self.at = Expected::Statement
+            }
+            b"THEN" | b"ELSE" if top != Some(BlockKind::CaseExpression) => self.at = Expected::Statement,
+            b"UNTIL" if starts && top == Some(BlockKind::Repeat) => {
                 self.open.pop();
-                self.open.push(Block::Until);
+                self.open.push(BlockKind::Until);
             }
             // Elsewhere it is a name.
-            b"END" if starts || matches!(top, Some(Block::CaseExpression | Block::Until)) => {
+            b"END" if starts || matches!(top, Some(BlockKind::CaseExpression | BlockKind::Until)) => {
                 self.open.pop();
                 // END IF, END label
-                self.name_follows = top != Some(Block::CaseExpression);
+                self.name_follows = top != Some(BlockKind::CaseExpression);
             }
             _ => {}
         }
     }
 
-    fn begin(&mut self, at: At, top: Option<Block>) {
+    fn begin(&mut self, at: Expected, top: Option<BlockKind>) {
         match top {
-            Some(Block::Declarations) if at == At::Statement => {
+            Some(BlockKind::Declarations) if at == Expected::Statement => {
                 self.open.pop();
-                self.push(Block::Begin, At::Statement);
+                self.push(BlockKind::Begin, Expected::Statement);
             }
             // Oracle mode: the initialisation of a package. Its END is the package's.
-            Some(Block::Package) if self.oracle => self.at = At::Statement,
-            _ => self.push(Block::Begin, At::Statement),
+            Some(BlockKind::Package) if self.oracle => self.at = Expected::Statement,
+            _ => self.push(BlockKind::Begin, Expected::Statement),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::lexer::{Token, TokenKind};
 use super::{ClientCommand, Dialect, Statement, comma_separated};
 
 /// A command that was read.
-pub(super) struct Client {
+pub(super) struct ParsedCommand {
     /// How many bytes it has.
     pub(super) length: usize,
     pub(super) command: ClientCommand,
@@ -44,7 +44,7 @@ pub(super) fn is_terminator(text: &str) -> bool {
 }
 
 /// Reads the client command that `text`, where a statement could begin, begins with.
-pub(super) fn read(text: &str) -> Option<Client> {
+pub(super) fn read(text: &str) -> Option<ParsedCommand> {
     // The word comes first: most statements have none of these, and then a long line is not read.
     let longest = COMMANDS.iter().map(|name| name.len()).max().unwrap_or_default() + 1;
     let head = text.bytes().take(longest).position(|byte| byte.is_ascii_whitespace() || byte == b';');
@@ -58,7 +58,7 @@ pub(super) fn read(text: &str) -> Option<Client> {
     let length = line.trim_end().len();
     let refuse = |name: &str, refusal: String| {
         let command = ClientCommand { name: name.to_owned(), refusal: Some(refusal) };
-        Some(Client { length, command, delimiter: None })
+        Some(ParsedCommand { length, command, delimiter: None })
     };
     if word.starts_with('\\') {
         let refusal = format!(
@@ -87,7 +87,7 @@ pub(super) fn read(text: &str) -> Option<Client> {
             return refuse("delimiter", "DELIMITER needs a delimiter, and a backslash cannot be one.".to_owned());
         };
         let command = ClientCommand { name: "delimiter".to_owned(), refusal: None };
-        return Some(Client { length, command, delimiter: Some(delimiter.to_owned()) });
+        return Some(ParsedCommand { length, command, delimiter: Some(delimiter.to_owned()) });
     }
     let name = COMMANDS.iter().find(|name| name.eq_ignore_ascii_case(word))?;
     let refusal = format!(

@@ -44,7 +44,7 @@ pub struct Program {
 /// The first part that this reader does not follow: loops with cursors, CASE, handlers that do something, and text that
 /// is no program.
 pub fn program(text: &str, dialect: Dialect) -> Result<Program, Span> {
-    let mut reader = Reader { text, dialect, tokens: tokens(text, dialect), at: 0 };
+    let mut reader = ProgramParser { text, dialect, tokens: tokens(text, dialect), at: 0 };
     let parameters = if reader.is("CREATE") { reader.head()? } else { Vec::new() };
     let mut body = Block::default();
     reader.step(&mut body)?;
@@ -57,14 +57,14 @@ pub fn program(text: &str, dialect: Dialect) -> Result<Program, Span> {
     Ok(Program { parameters, body })
 }
 
-struct Reader<'a> {
+struct ProgramParser<'a> {
     text: &'a str,
     dialect: Dialect,
     tokens: Vec<Token>,
     at: usize,
 }
 
-impl Reader<'_> {
+impl ProgramParser<'_> {
     fn is(&self, word: &str) -> bool {
         self.tokens.get(self.at).is_some_and(|token| token.is_word(self.text, word))
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::{Dialect, ServerVersion, Token, TokenKind, tokens};
 
 /// Words after which a secret may stand.
-const TELLING: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPTION_KEY"];
+const SENSITIVE_WORDS: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPTION_KEY"];
 /// Heads of statements that define tables: there, PASSWORD is the name of a column far more often than not.
 const TABLES: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "ANALYZE"];
 
@@ -14,13 +14,13 @@ const TABLES: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTI
 pub(crate) fn may_hold_secret(sql: &str) -> bool {
     let upper = sql.to_uppercase();
     let mut words = upper.split(|c: char| !(c.is_alphanumeric() || c == '_'));
-    let hinted = words.any(|word| TELLING.contains(&word) || word == "CONNECTION");
-    hinted && (!is_about_a_table(sql) || clauses_tell(sql)) || has_secret_variable(sql)
+    let hinted = words.any(|word| SENSITIVE_WORDS.contains(&word) || word == "CONNECTION");
+    hinted && (!is_about_a_table(sql) || sets_password(sql)) || has_secret_variable(sql)
 }
 
 /// Whether a variable whose name promises a secret gets a text: `SET @pw = 'x'`, `SET GLOBAL wsrep_sst_auth = 'u:x'`.
 fn has_secret_variable(sql: &str) -> bool {
-    let telling = |name: &str| {
+    let sensitive = |name: &str| {
         let name = name.to_ascii_lowercase();
         let mut parts = name.split(|char: char| !char.is_ascii_alphabetic());
         ["pass", "pwd", "secret", "token"].iter().any(|part| name.contains(part))
@@ -32,7 +32,7 @@ fn has_secret_variable(sql: &str) -> bool {
     }
     let tokens = read(sql);
     let mut rest = tokens.iter().skip_while(|token| {
-        let variable = token.kind == TokenKind::Variable && telling(token.text(sql));
+        let variable = token.kind == TokenKind::Variable && sensitive(token.text(sql));
         !(variable || token.kind == TokenKind::Word && token.text(sql).to_ascii_lowercase().ends_with("_auth"))
     });
     rest.next().is_some() && rest.any(|token| token.kind == TokenKind::String)
@@ -51,7 +51,7 @@ pub(crate) fn without_secrets(sql: &str) -> Cow<'_, str> {
 /// among them.
 pub fn first_words(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default().trim();
-    let telling = |word: &str| {
+    let sensitive = |word: &str| {
         let word = word.to_ascii_lowercase();
         ["pass", "pwd", "secret", "token", "key", "auth", "login"].iter().any(|part| word.contains(part))
     };
@@ -68,7 +68,7 @@ pub fn first_words(text: &str) -> String {
         words.push_str(if words.is_empty() { "" } else { " " });
         words.push_str(&word[..end]);
         // A mark of a merge is followed by the name of a branch; after a sign of equality stands a value.
-        if end < word.len() || telling(word) || word.starts_with(['<', '=', '>']) {
+        if end < word.len() || sensitive(word) || word.starts_with(['<', '=', '>']) {
             break;
         }
     }
@@ -77,7 +77,7 @@ pub fn first_words(text: &str) -> String {
 
 /// Lines of a file, of the same length, with stars in the place of what may be a secret.
 pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
-    let Some(place) = clauses_tell(lines).then(|| quoted_secret(lines)).flatten() else { return Cow::Borrowed(lines) };
+    let Some(place) = sets_password(lines).then(|| quoted_secret(lines)).flatten() else { return Cow::Borrowed(lines) };
     let hide = |char: char| match char {
         '\n' | '\'' | '"' => char.to_string(),
         _ => "*".repeat(char.len_utf8()),
@@ -90,8 +90,8 @@ pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
 fn quoted_secret(sql: &str) -> Option<Range<usize>> {
     let quotes = ['\'', '"'];
     let upper = sql.to_ascii_uppercase();
-    let telling = TELLING.iter().chain(&["CONNECTION", "COMMENT"]);
-    let after = telling.filter_map(|word| upper.find(word)).min().unwrap_or_default();
+    let sensitive = SENSITIVE_WORDS.iter().chain(&["CONNECTION", "COMMENT"]);
+    let after = sensitive.filter_map(|word| upper.find(word)).min().unwrap_or_default();
     let first = after + sql[after..].find(quotes)?;
     let last = sql.rfind(quotes)?;
     Some(first..last + 1)
@@ -112,14 +112,14 @@ fn is_about_a_table(sql: &str) -> bool {
 
 /// Whether a password is given to somebody; the options of a table do it as well: CONNECTION of FEDERATED and CONNECT,
 /// COMMENT of SPIDER.
-fn clauses_tell(sql: &str) -> bool {
+fn sets_password(sql: &str) -> bool {
     let tokens = read(sql);
     let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     let text = |at: usize| tokens.get(at).is_some_and(|token| token.kind == TokenKind::String);
     tokens.iter().enumerate().any(|(at, token)| match token.kind {
         TokenKind::Word if token.is_word(sql, "CONNECTION") => is(at + 1, b'=') || text(at + 1),
         TokenKind::Word if token.is_word(sql, "IDENTIFIED") => true,
-        TokenKind::Word if token.is_any(sql, TELLING) => {
+        TokenKind::Word if token.is_any(sql, SENSITIVE_WORDS) => {
             is(at + 1, b'=') || text(at + 1) || (is(at + 1, b'(') && text(at + 2))
         }
         TokenKind::String => {

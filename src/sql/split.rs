@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Dialect;
 use super::blocks::Blocks;
-use super::client::{self, Client};
+use super::client::{self, ParsedCommand};
 use super::lexer::{Lexer, Token, TokenKind};
 use super::position::{LineIndex, Position};
 use super::statement::{ClientCommand, Statement};
@@ -101,7 +101,7 @@ pub struct Pieces<'a> {
 }
 
 /// How a statement ended.
-struct End {
+struct StatementEnd {
     /// After the last token, counted from the statement's beginning.
     end: usize,
     /// Nothing closes its last quote, comment or block.
@@ -152,7 +152,7 @@ impl<'a> Pieces<'a> {
     }
 
     /// Reads on to the end of the statement that `text` begins with.
-    fn statement_end(&self, text: &str) -> End {
+    fn statement_end(&self, text: &str) -> StatementEnd {
         let semicolon = self.delimiter == ";";
         let mut lexer = Lexer::new(text, self.dialect);
         let mut blocks = Blocks::new(self.dialect.oracle);
@@ -167,14 +167,14 @@ impl<'a> Pieces<'a> {
                     if blocks.is_open() {
                         blocks.semicolon();
                     } else if !lexer.in_executable_comment() {
-                        return End { end, unfinished: false, first };
+                        return StatementEnd { end, unfinished: false, first };
                     }
                 }
             } else if let Some(at) = self.delimiter_in(text, token) {
                 // It may be glued to a word: `END$$`.
                 let glued = at > span.start;
                 let first = first.or(glued.then_some(token));
-                return End { end: if glued { at } else { end }, unfinished: false, first };
+                return StatementEnd { end: if glued { at } else { end }, unfinished: false, first };
             }
             match token.kind {
                 TokenKind::Comment => continue,
@@ -185,7 +185,7 @@ impl<'a> Pieces<'a> {
                 TokenKind::Word if semicolon && !blocks.is_simple() => blocks.word(&text[span.clone()]),
                 TokenKind::Punct(b';') => {}
                 TokenKind::Punct(b'\\') if client::is_terminator(&text[span.start..]) => {
-                    return End { end, unfinished: false, first };
+                    return StatementEnd { end, unfinished: false, first };
                 }
                 TokenKind::Punct(byte) => blocks.other(Some(byte)),
                 _ => blocks.other(None),
@@ -195,7 +195,7 @@ impl<'a> Pieces<'a> {
                 && first.is_some_and(|first| first.is_word(text, "USE"))
                 && memchr::memchr2(b'\n', b'\r', &text.as_bytes()[end..span.start]).is_some()
             {
-                return End { end, unfinished: false, first };
+                return StatementEnd { end, unfinished: false, first };
             }
             count += 1;
             first = first.or(Some(token));
@@ -206,7 +206,7 @@ impl<'a> Pieces<'a> {
         // The lexer reads 4 GiB at most, which no server takes either.
         let cut = text.len() > u32::MAX as usize;
         let unfinished = lexer.in_executable_comment() || blocks.is_open() || open_quote || cut;
-        End { end, unfinished, first }
+        StatementEnd { end, unfinished, first }
     }
 
     fn piece(&mut self, length: usize, content: Content<'a>) -> Piece<'a> {
@@ -267,11 +267,11 @@ impl<'a> Iterator for Pieces<'a> {
         if client::is_terminator(rest) {
             return Some(self.piece(2, Content::Delimiter));
         }
-        if let Some(Client { length, command, delimiter }) = client::read(rest) {
+        if let Some(ParsedCommand { length, command, delimiter }) = client::read(rest) {
             self.delimiter = delimiter.unwrap_or_else(|| std::mem::take(&mut self.delimiter));
             return Some(self.piece(length, Content::Client(command)));
         }
-        let End { end, unfinished, first } = self.statement_end(rest);
+        let StatementEnd { end, unfinished, first } = self.statement_end(rest);
         let Some(first) = first else {
             // An executable comment with nothing in it.
             return Some(self.piece(end.max(1), Content::Trivia(self.dialect)));

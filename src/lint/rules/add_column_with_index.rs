@@ -3,21 +3,21 @@
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{AlterTable, Clause, ColumnDef, ColumnKey, KeyType, Operation};
 use crate::lint::unit::quoted;
-use crate::lint::{Cost, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("add-column-with-index", Group::Stall, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/add-column-with-index.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter) in script.alters() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter) in file.alters() {
         let Some((column, index)) = pair(alter) else { continue };
-        let Some(wait) = script.wait(unit).filter(|_| script.cost(unit).is_some_and(Cost::is_rebuild)) else {
+        let Some(wait) = file.wait(unit).filter(|_| file.cost(unit).is_some_and(StatementCost::is_rebuild)) else {
             continue;
         };
         let cheaper = unit.cheaper();
-        let refused = if may_take_long(script, unit) {
+        let refused = if may_take_long(file, unit) {
             " If the server refuses one of them, a column is not yet what the statement makes of it, and the table must be rebuilt."
         } else {
             ""
@@ -33,7 +33,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             .help(format!(
                 "Write two statements, the column first: then it costs some milliseconds, and only the index is built.{refused}"
             ))
-            .fix(cheaper.as_ref().and_then(|cheaper| script.replace(unit, cheaper)))
+            .fix(cheaper.as_ref().and_then(|cheaper| file.replace(unit, cheaper)))
             .instead(cheaper.map(|cheaper| cheaper.text()));
     }
 }

@@ -3,38 +3,38 @@
 use crate::ddl::Moves;
 use crate::ddl::ast::Operation;
 use crate::ddl::model::{Column, bytes_per_character};
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("charset-conversion", Group::Compatibility, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/charset-conversion.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Operation::ConvertCharset { charset, .. } = &clause.operation else { continue };
         // A text that is put together may name a variable there.
-        let known = unit.is_as_written() && script.cost(unit).is_some_and(|cost| cost.known);
+        let known = unit.is_as_written() && file.cost(unit).is_some_and(|cost| cost.known);
         // The columns have it already.
         if known && unit.clause_cost(clause).is_some_and(|cost| cost.moves == Moves::Nothing) {
             continue;
         }
-        let wait = script.wait(unit);
-        if script.is_small(unit) || known && wait.is_none() {
+        let wait = file.wait(unit);
+        if file.is_small(unit) || known && wait.is_none() {
             continue;
         }
         let table = unit.quoted(&alter.table);
         let charset = if unit.is_as_written() { charset } else { "another character set" };
         let unless = if known { "" } else { ", unless all its columns have that character set and collation already" };
         let wait = wait.map_or(String::new(), |wait| format!(" {wait}"));
-        let does = match script.cost(unit).map(|cost| cost.moves) {
+        let does = match file.cost(unit).map(|cost| cost.moves) {
             Some(Moves::Keys) => format!("The indexes of {table} are rebuilt for {charset}"),
             _ => format!("{table} is copied into {charset}"),
         };
         let longer = if keys_grow(unit) { " Indexes over long texts may no longer fit." } else { "" };
         let message = format!("{does} while every write of the cluster waits{unless}.{wait}{longer}");
         let draft = sink.report(unit.range(clause.span), message)
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .help("DEFAULT CHARACTER SET costs nothing: it counts for new columns. Convert single columns where that is needed.");
         if !known {
             draft.depends();

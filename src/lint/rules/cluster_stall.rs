@@ -10,7 +10,7 @@ use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
 use crate::lint::clauses::names_charset;
 use crate::lint::unit::{Unit, quoted};
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Wait};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Wait};
 use crate::plan::Job;
 
 pub(in crate::lint) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
@@ -24,15 +24,15 @@ const HELP: &str = "Run it with `schema apply`, which changes one node after the
 
 const APPEND: &str = "Write new members after the old ones: then only the definition changes.";
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
-        let Some(cost) = script.cost(unit).filter(|_| !script.makes_way_for_a_key(unit)) else { continue };
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
+        let Some(cost) = file.cost(unit).filter(|_| !file.makes_way_for_a_key(unit)) else { continue };
         let table = unit.quoted_table();
-        let Some(wait) = script.wait(unit) else {
-            if may_take_long(script, unit) {
-                may_copy(script, unit, &table, sink);
+        let Some(wait) = file.wait(unit) else {
+            if may_take_long(file, unit) {
+                may_copy(file, unit, &table, sink);
             } else {
-                copies_in_some_charsets(script, unit, &table, sink);
+                copies_in_some_charsets(file, unit, &table, sink);
             }
             continue;
         };
@@ -48,14 +48,14 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let in_vain = in_vain(unit);
         let unless = match made_anew(unit).filter(|_| cost.moves == Moves::Keys) {
             Some(keys) => format!(" Nothing is built if {keys} today."),
-            None if cost.algorithm == Algorithm::Copy && script.depends_on_charset(unit) && !changes_type(unit) => {
+            None if cost.algorithm == Algorithm::Copy && file.depends_on_charset(unit) && !changes_type(unit) => {
                 " That depends on the character set, which no file names.".to_owned()
             }
             None => String::new(),
         };
         // That has to be said of each statement, and so has a better way to write it.
         let may_fail = cost.reasons.iter().any(|reason| reason.code == "not-null");
-        let or_copies = or_copies(script, unit);
+        let or_copies = or_copies(file, unit);
         let appended = appended(unit);
         let (why, help) = match appended {
             None if inserts_members(unit) => (String::new(), APPEND),
@@ -63,7 +63,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             None => (why, HELP),
         };
         let message = format!("Every write of the cluster waits while {does}.{why}{unless}{or_copies}{in_vain} {wait}");
-        sink.report(blame(script, unit), message)
+        sink.report(blame(file, unit), message)
             .stalls(wait)
             .waits(Some(wait).filter(|_| !may_fail && help == HELP))
             .help(help)
@@ -128,8 +128,8 @@ fn appended(unit: &Unit<'_>) -> Option<String> {
 }
 
 /// The first clause that is as expensive as the whole statement; else its head.
-fn blame(script: &Script<'_>, unit: &Unit<'_>) -> Range<usize> {
-    let (Body::AlterTable(alter), Some(whole)) = (&unit.ast.body, script.cost(unit)) else { return unit.head() };
+fn blame(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Range<usize> {
+    let (Body::AlterTable(alter), Some(whole)) = (&unit.ast.body, file.cost(unit)) else { return unit.head() };
     if let [only] = &alter.clauses[..] {
         return unit.range(only.span);
     }
@@ -159,12 +159,12 @@ fn in_vain(unit: &Unit<'_>) -> String {
 }
 
 /// MODIFY or CHANGE of columns whose old definitions are not known. The worst one decides.
-fn may_copy(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
+fn may_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     let retyped = restated(unit).find_map(|one| {
-        let old = script.required_type(unit, &one.old.value)?;
+        let old = file.required_type(unit, &one.old.value)?;
         is_stored_differently(&old, &one.column.data_type.name).then_some((one, old))
     });
-    if let Some(((one, old), wait)) = retyped.zip(Wait::of(&Job::usual(Algorithm::Copy), script.size(unit))) {
+    if let Some(((one, old), wait)) = retyped.zip(Wait::of(&Job::usual(Algorithm::Copy), file.size(unit))) {
         let why = format!("It runs where {} is of type {old}, which is stored differently.", quoted(one.old));
         let message = format!("Every write of the cluster waits while {table} is copied row by row. {why} {wait}");
         sink.report(unit.range(one.clause.span), message).stalls(wait).waits(Some(wait)).help(HELP);
@@ -212,12 +212,11 @@ fn is_stored_differently(old: &str, new: &TypeName) -> bool {
 
 /// A change that is cheap in the character set that new tables have, where the files do not say that the table has it. Servers
 /// before 11.6 default to latin1, and copy the table for VARCHAR(255) to VARCHAR(1000).
-fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
+fn copies_in_some_charsets(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     /// Bytes of a character in latin1, utf8mb3 and utf8mb4.
     const USUAL: &[u64] = &[1, 3, 4];
     let Body::AlterTable(alter) = &unit.ast.body else { return };
-    let Some(column) = script.column_by_charset(unit, USUAL).filter(|_| !script.is_small(unit) && !guarded(alter))
-    else {
+    let Some(column) = file.column_by_charset(unit, USUAL).filter(|_| !file.is_small(unit) && !guarded(alter)) else {
         return;
     };
     let message = format!(
@@ -233,8 +232,8 @@ fn copies_in_some_charsets(script: &Script<'_>, unit: &Unit<'_>, table: &str, si
 }
 
 /// What else the server may have to do where a statement builds an index, and redefines an unknown column.
-pub(super) fn or_copies(script: &Script<'_>, unit: &Unit<'_>) -> String {
-    let builds = script.cost(unit).is_some_and(|cost| cost.moves == Moves::Keys) && may_take_long(script, unit);
+pub(super) fn or_copies(file: &ParsedFile<'_>, unit: &Unit<'_>) -> String {
+    let builds = file.cost(unit).is_some_and(|cost| cost.moves == Moves::Keys) && may_take_long(file, unit);
     restated(unit).next().filter(|_| builds).map_or(String::new(), |one| {
         format!(
             " The whole table is copied if {} has another type, length, character set or NULL today.",
@@ -258,9 +257,9 @@ fn likely(old: &Ident, column: &ColumnDef) -> Severity {
 }
 
 /// Whether a rebuild depends on a column's current definition, and that definition is unknown.
-pub(super) fn may_take_long(script: &Script<'_>, unit: &Unit<'_>) -> bool {
+pub(super) fn may_take_long(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
-    let unknown = script.cost(unit).is_some_and(|cost| !cost.known) && !script.is_small(unit);
+    let unknown = file.cost(unit).is_some_and(|cost| !cost.known) && !file.is_small(unit);
     unknown && restated(unit).next().is_some() && !guarded(alter)
 }
 

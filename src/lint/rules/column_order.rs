@@ -4,15 +4,15 @@ use crate::ddl::ast::{ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, same_name};
 use crate::lint::clauses::renames_column;
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("column-order", Group::Compatibility, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/column-order.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, _, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, _, clause) in file.clauses() {
         let (old, column, position) = match &clause.operation {
             Operation::ModifyColumn { column, position: Some(position), .. } => (&column.name, column, position),
             Operation::ChangeColumn { old, column, position: Some(position), .. } => (old, column, position),
@@ -29,7 +29,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if unit.before.as_deref().and_then(stays) != Some(false) {
             continue;
         }
-        let roll = match script.wait(unit) {
+        let roll = match file.wait(unit) {
             Some(_) => " The change cannot roll through the cluster node by node, because rows replicate by position.",
             None => "",
         };
@@ -42,7 +42,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             format!("{} moves: an INSERT without a list of columns then fills other columns.{roll}", quoted(old));
         sink.report(start..unit.range(clause.span).end.max(start), message)
             .severity(if roll.is_empty() { Severity::Info } else { Severity::Warning })
-            .tells(Problem::Roll)
+            .mentions(Problem::Roll)
             .column(&old.value)
             .help("Leave FIRST or AFTER out: the column stays where it is.");
     }

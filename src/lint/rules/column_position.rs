@@ -5,18 +5,18 @@ use crate::ddl::ast::{AlterTable, ColumnDef, ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, Visibility, same_name};
 use crate::lint::clauses::drops_primary_key;
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("column-position", Group::Compatibility, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/column-position.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Operation::AddColumn { column, position: Some(position), .. } = &clause.operation else { continue };
         // What takes some milliseconds need not roll, and in statements of its own the column takes no longer.
-        let Some(wait) = script.wait(unit).filter(|_| unit.cheaper().is_none()) else { continue };
+        let Some(wait) = file.wait(unit).filter(|_| unit.cheaper().is_none()) else { continue };
         // Each node would number the rows by itself, wherever the column stands. Rows of some engines do not replicate at all.
         if column.auto_increment || unit.before.as_deref().is_some_and(is_local) {
             continue;

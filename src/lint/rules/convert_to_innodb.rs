@@ -3,7 +3,7 @@
 use super::non_innodb_engine::LOCAL;
 use crate::ddl::ast::ObjectName;
 use crate::lint::clauses::engine_option;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::quote_name;
 
 pub(super) const RULE: Rule = Rule::new("convert-to-innodb", Group::Galera, Severity::Error)
@@ -12,8 +12,8 @@ pub(super) const RULE: Rule = Rule::new("convert-to-innodb", Group::Galera, Seve
     .page(include_str!("../../../docs/rules/convert-to-innodb.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         if !engine_option(&clause.operation).is_some_and(|option| option.value.eq_ignore_ascii_case("innodb")) {
             continue;
         }
@@ -28,7 +28,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                  table is empty. The first change of such a row throws that node out of the cluster."
             )
         } else {
-            let wait = script.wait(unit).map_or(String::new(), |wait| format!(" {wait}"));
+            let wait = file.wait(unit).map_or(String::new(), |wait| format!(" {wait}"));
             format!(
                 "If {table} is no InnoDB table today, the other nodes get it without its rows. If it is one, it is rebuilt for \
                  nothing while every write of the cluster waits.{wait}"
@@ -39,7 +39,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             if engine.is_some() { "" } else { "-- Only if SHOW CREATE TABLE shows another engine than InnoDB:\n" };
         sink.report(unit.range(clause.span), message)
             .severity(if engine.is_some() { Severity::Error } else { Severity::Warning })
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .help("Copy the rows into a new table, on the node that has them. Rows that are written into InnoDB replicate.")
             .instead(Some(format!("{only_if}{}", copied(&alter.table))));
     }

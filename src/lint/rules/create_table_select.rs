@@ -1,14 +1,14 @@
 //! CREATE TABLE .. SELECT.
 
 use crate::ddl::ast::{Body, CreateSource};
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("create-table-select", Group::Galera, Severity::Warning)
     .page(include_str!("../../../docs/rules/create-table-select.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         let Body::CreateTable(create) = &unit.ast.body else { continue };
         let Some(CreateSource::Query(query)) = &create.source else { continue };
         if create.temporary {

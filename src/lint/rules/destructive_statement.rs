@@ -6,7 +6,7 @@ use foldhash::{HashMap, HashSet};
 
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
-use crate::lint::{Deed, Group, Problem, Reach, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Reach, Rule, Severity, Sink, Unit};
 use crate::migration::{is_versioned, stands_alone};
 
 pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Severity::Warning)
@@ -15,17 +15,17 @@ pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Se
 
 const HELP: &str = "If it is meant, say so in the line above: -- schema: ignore[destructive-statement] reason";
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    if uninstalls(script) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    if uninstalls(file) {
         return;
     }
     let mut remade = Vec::new();
-    let copied = LazyCell::new(|| copied(script));
-    let versions = LazyCell::new(|| versions(script));
+    let copied = LazyCell::new(|| copied(file));
+    let versions = LazyCell::new(|| versions(file));
     // A file that no framework runs after others makes an installation from its start when it drops what it makes.
-    let severity = if stands_alone(script.path) { Severity::Info } else { RULE.severity };
-    for unit in &script.units {
-        for (place, loss) in script.losses(unit) {
+    let severity = if stands_alone(file.path) { Severity::Info } else { RULE.severity };
+    for unit in &file.units {
+        for (place, loss) in file.losses(unit) {
             match loss.lost {
                 // These have rules of their own, and the effect of what was not understood is unknown.
                 Lost::Column { .. } | Lost::Values { .. } | Lost::Unknown => {}
@@ -37,19 +37,19 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                                 sink.report(place, format!("{loss} {what}")).severity(Severity::Info).help(HELP);
                             }
                         }
-                        _ if stands_for_a_view(script, unit, &loss) || went_with_its_database(script, unit) => {}
+                        _ if stands_for_a_view(file, unit, &loss) || went_with_its_database(file, unit) => {}
                         // Where the whole history is at hand, there is no such table yet.
-                        _ if unit.unheard && (is_made_anew(script, unit, &loss) || makes_room(script, unit)) => {}
-                        _ if is_made_anew(script, unit, &loss)
+                        _ if unit.never_named && (is_made_anew(file, unit, &loss) || makes_room(file, unit)) => {}
+                        _ if is_made_anew(file, unit, &loss)
                             && loss.table.as_ref().is_some_and(|name| versions.contains(name)) => {}
-                        _ if is_made_anew(script, unit, &loss) => remade.push((unit.direction, place, loss)),
+                        _ if is_made_anew(file, unit, &loss) => remade.push((unit.direction, place, loss)),
                         _ => {
                             let table = format!("`{}`", loss.table.as_deref().unwrap_or_default());
                             sink.report(place, loss.to_string()).help(HELP).table(table);
                         }
                     }
                 }
-                Lost::Database if makes_it_again(script, unit) => {
+                Lost::Database if makes_it_again(file, unit) => {
                     sink.report(place, format!("{loss} An empty one takes its place.")).severity(severity).help(HELP);
                 }
                 Lost::Misfits if unit.before.is_none() && !adds_conditions(unit) => {}
@@ -74,33 +74,33 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 }
 
 /// Whether the file is there to remove an application: it has no version, and it or its folder is called so.
-fn uninstalls(script: &Script<'_>) -> bool {
-    let mut parts = script.path.rsplit('/');
+fn uninstalls(file: &ParsedFile<'_>) -> bool {
+    let mut parts = file.path.rsplit('/');
     let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let is_called = matches!(folder, "drop" | "uninstall") || name.starts_with("uninstall.");
-    is_called && stands_alone(script.path)
+    is_called && stands_alone(file.path)
 }
 
 /// Tables that say which migration ran last, and that the file fills.
-fn versions(script: &Script<'_>) -> HashSet<String> {
-    let filled = script.units.iter().filter_map(|unit| Some((unit, unit.dml()?)));
+fn versions(file: &ParsedFile<'_>) -> HashSet<String> {
+    let filled = file.units.iter().filter_map(|unit| Some((unit, unit.dml()?)));
     filled.filter(|(unit, dml)| dml.keeps_version(unit)).map(|(_, dml)| dml.table.name.value.clone()).collect()
 }
 
 /// Whether the statement stands where a history makes its first tables. With IF EXISTS it is about an older installation.
-fn makes_room(script: &Script<'_>, unit: &Unit<'_>) -> bool {
+fn makes_room(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let makes = |other: &Unit<'_>| other.ast.kind == Kind::CreateTable;
     matches!(&unit.ast.body, Body::Drop(drop) if drop.if_exists)
-        && script.is_first
-        && is_versioned(script.path)
-        && script.context.schema.is_none()
-        && script.units.iter().any(makes)
+        && file.is_first
+        && is_versioned(file.path)
+        && file.context.schema.is_none()
+        && file.units.iter().any(makes)
 }
 
 /// Tables, in lower case, whose rows a query of the file copies elsewhere: where that stands, and whether it takes all of them.
-fn copied(script: &Script<'_>) -> HashMap<String, (usize, bool)> {
+fn copied(file: &ParsedFile<'_>) -> HashMap<String, (usize, bool)> {
     let mut copied = HashMap::default();
-    for unit in &script.units {
+    for unit in &file.units {
         let Some((reach, tables)) = unit.copies() else { continue };
         for table in &tables {
             let whole = reach == Reach::All && tables.len() == 1;
@@ -111,10 +111,10 @@ fn copied(script: &Script<'_>) -> HashMap<String, (usize, bool)> {
 }
 
 /// Whether the file has dropped the statement's default database before it, or made it.
-fn went_with_its_database(script: &Script<'_>, unit: &Unit<'_>) -> bool {
+fn went_with_its_database(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     // IF NOT EXISTS may find one with tables.
     let finds = |other: &Unit<'_>| matches!(&other.ast.body, Body::Database(made) if made.if_not_exists);
-    let before = script.units.iter().take_while(|other| other.offset < unit.offset);
+    let before = file.units.iter().take_while(|other| other.offset < unit.offset);
     unit.database.is_some()
         && unit.ast.objects.iter().all(|name| name.database.is_none())
         && before
@@ -133,23 +133,23 @@ fn database<'u>(unit: &'u Unit<'_>) -> Option<&'u str> {
 }
 
 /// Whether the file drops a view of that name as well, and makes one: a dump does so with each view.
-fn stands_for_a_view(script: &Script<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
+fn stands_for_a_view(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
     let is_it = |name: &ObjectName| Some(&name.name.value) == loss.table.as_ref();
-    let made = |name: &ObjectName| is_it(name) && script.done_after(unit, Deed::MakesView, &name.name);
+    let made = |name: &ObjectName| is_it(name) && file.done_after(unit, NameChange::MakesView, &name.name);
     let drops_it = |other: &Unit<'_>| other.ast.kind == Kind::DropView && other.ast.objects.iter().any(is_it);
-    unit.ast.objects.iter().any(made) && script.units.iter().any(drops_it)
+    unit.ast.objects.iter().any(made) && file.units.iter().any(drops_it)
 }
 
 /// Whether the database that goes is created later in the file.
-fn makes_it_again(script: &Script<'_>, unit: &Unit<'_>) -> bool {
-    let later = script.units.iter().filter(|other| other.offset > unit.offset && other.direction == unit.direction);
+fn makes_it_again(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
+    let later = file.units.iter().filter(|other| other.offset > unit.offset && other.direction == unit.direction);
     later.filter(|other| other.ast.kind == Kind::CreateDatabase).any(|other| database(other) == database(unit))
 }
 
 /// Whether the table that goes is created later in the file.
-fn is_made_anew(script: &Script<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
+fn is_made_anew(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
     let gone = |name: &&ObjectName| Some(&name.name.value) == loss.table.as_ref();
-    unit.ast.objects.iter().find(gone).is_some_and(|name| script.done_after(unit, Deed::MakesTable, &name.name))
+    unit.ast.objects.iter().find(gone).is_some_and(|name| file.done_after(unit, NameChange::MakesTable, &name.name))
 }
 
 /// Whether an ALTER TABLE has clauses that rows may not satisfy. A new type of a column may do that as well, where a unique key

@@ -7,27 +7,27 @@ use crate::ddl::ast::Operation;
 use crate::ddl::model::same_name;
 use crate::ddl::{Instead, Loss, Lost};
 use crate::lint::clauses::old_and_new_name;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("drop-column", Group::Compatibility, Severity::Warning)
     .page(include_str!("../../../docs/rules/drop-column.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    let later = Added::by(script);
-    for (at, unit) in script.units.iter().enumerate() {
-        for (place, mut loss) in script.losses(unit) {
-            later.look(script, at, &mut loss);
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    let later = Added::by(file);
+    for (at, unit) in file.units.iter().enumerate() {
+        for (place, mut loss) in file.losses(unit) {
+            later.look(file, at, &mut loss);
             let (Lost::Column { column, then }, Some(table)) = (&loss.lost, unit.ast.objects.first()) else { continue };
             // This file added it, so nothing depends on it.
-            if script.column_before(unit, Deed::MakesColumn, table, column) {
+            if file.column_before(unit, NameChange::MakesColumn, table, column) {
                 continue;
             }
             let replaced = *then != Instead::Nothing
-                || script.column_after(unit, Deed::MakesColumn, table, column)
+                || file.column_after(unit, NameChange::MakesColumn, table, column)
                 || renames_to(unit, column);
             // The file has changed rows, so it may have kept the values in another column.
-            if replaced && script.writes_rows(table) {
+            if replaced && file.writes_rows(table) {
                 continue;
             }
             let keep = loss.keep.take();
@@ -44,7 +44,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 }
                 (None, true) => ("", "To change a column and keep its values, write MODIFY COLUMN."),
                 // The application does not find the table at all.
-                (None, false) if has_new_name(script, unit, table) => {
+                (None, false) if has_new_name(file, unit, table) => {
                     ("", "If it is meant, say so: -- schema: ignore[drop-column] reason")
                 }
                 (None, false) => (
@@ -73,9 +73,9 @@ fn allows_null(unit: &Unit<'_>, column: &str) -> bool {
 struct Added(HashMap<String, Vec<usize>>);
 
 impl Added {
-    fn by(script: &Script<'_>) -> Self {
+    fn by(file: &ParsedFile<'_>) -> Self {
         let mut added: HashMap<String, Vec<usize>> = HashMap::default();
-        for (at, unit) in script.units.iter().enumerate() {
+        for (at, unit) in file.units.iter().enumerate() {
             for operation in unit.operations() {
                 if let Operation::AddColumn { column, .. } = operation {
                     added.entry(column.name.value.to_lowercase()).or_default().push(at);
@@ -86,11 +86,11 @@ impl Added {
     }
 
     /// Whether the next statement that adds a column of that name adds it to the same table, on the same way.
-    fn look(&self, script: &Script<'_>, at: usize, loss: &mut Loss) {
+    fn look(&self, file: &ParsedFile<'_>, at: usize, loss: &mut Loss) {
         let Lost::Column { column, .. } = &loss.lost else { return };
         let Some(places) = self.0.get(&column.to_lowercase()) else { return };
-        let next = places.get(places.partition_point(|place| *place <= at)).map(|place| &script.units[*place]);
-        if let Some(next) = next.filter(|next| next.direction == script.units[at].direction) {
+        let next = places.get(places.partition_point(|place| *place <= at)).map(|place| &file.units[*place]);
+        if let Some(next) = next.filter(|next| next.direction == file.units[at].direction) {
             loss.look_at(&next.ast, next.sql, next.database.as_deref());
         }
     }

@@ -3,7 +3,7 @@
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
 use crate::lint::unit::quoted;
-use crate::lint::{Edit, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::Span;
 
 pub(super) const RULE: Rule = Rule::new("drop-constraint", Group::Migration, Severity::Error)
@@ -12,11 +12,11 @@ pub(super) const RULE: Rule = Rule::new("drop-constraint", Group::Migration, Sev
     .page(include_str!("../../../docs/rules/drop-constraint.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Operation::DropConstraint { name, .. } = &clause.operation else { continue };
         // Measured on 10.11.19 and 11.8.9: only a copy leaves the foreign key in place.
-        if script.cost(unit).is_none_or(|cost| cost.algorithm != Algorithm::Copy) {
+        if file.cost(unit).is_none_or(|cost| cost.algorithm != Algorithm::Copy) {
             continue;
         }
         let is_foreign_key = unit.before.as_ref().map(|table| table.foreign_key(&name.value).is_some());

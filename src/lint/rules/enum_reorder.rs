@@ -1,15 +1,15 @@
 //! ENUM and SET whose members change their numbers.
 
 use crate::ddl::model::BaseType;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("enum-reorder", Group::Data, Severity::Error)
     .needs_context()
     .page(include_str!("../../../docs/rules/enum-reorder.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Some((old, column)) = clause.operation.redefined() else { continue };
         let (Some(before), Some(after)) = (&unit.before, &unit.after) else { continue };
         let (Some(before), Some(after)) = (before.column(&old.value), after.column(&column.name.value)) else {
@@ -28,7 +28,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             .filter(|member| !new_type.members.contains(member))
             .map(|member| format!("'{member}'"))
             .collect();
-        let wait = script.wait(unit);
+        let wait = file.wait(unit);
         if wait.is_none() && lost.is_empty() {
             continue;
         }
@@ -37,11 +37,11 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             [] => String::new(),
             lost => format!(" It fails if a row has {}.", lost.join(" or ")),
         };
-        let copied = script.wait_text(unit, "All rows are copied while every write of the cluster waits.");
+        let copied = file.wait_text(unit, "All rows are copied while every write of the cluster waits.");
         let message = format!("The statement gives members of {name} other numbers.{copied}{removed}");
         sink.report(unit.range(column.data_type.span), message)
             .severity(wait.map_or(Severity::Warning, |wait| wait.severity))
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .help("Put new members at the end, and leave unused ones where they are: then only the definition changes.")
             .instead(unit.cheaper().map(|cheaper| cheaper.text()));
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::ddl;
 use crate::ddl::ast::Class;
 use crate::lint::context::OLDEST;
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::{Lexer, TokenKind};
 
 pub(super) const RULE: Rule = Rule::new("executable-comment", Group::Migration, Severity::Warning)
@@ -18,33 +18,33 @@ const RUN_BY_ALL: u32 = 50_700;
 /// The most bytes of a comment that a finding points at.
 const LONGEST: usize = 60;
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // A dump sets variables of its session in such comments, which leaves nothing behind on the node.
     let lasts = |unit: &&Unit<'_>| matches!(unit.ast.kind.class(), Class::Ddl | Class::Dml);
-    for unit in script.units.iter().filter(lasts) {
+    for unit in file.units.iter().filter(lasts) {
         for span in opened(unit).into_iter().filter(|_| unit.is_as_written()) {
-            report(script, unit.offset + span.start..unit.offset + span.end, sink);
+            report(file, unit.offset + span.start..unit.offset + span.end, sink);
         }
     }
-    for comment in skipped(script) {
-        report(script, beginning(script.text, comment), sink);
+    for comment in skipped(file) {
+        report(file, beginning(file.text, comment), sink);
     }
 }
 
 /// Whole statements that are skipped, and so are no statements to the version; and the ends of others.
-fn skipped(script: &Script<'_>) -> Vec<Range<usize>> {
-    if !contains_any(script.text) {
+fn skipped(file: &ParsedFile<'_>) -> Vec<Range<usize>> {
+    if !contains_any(file.text) {
         return Vec::new();
     }
-    let dialect = script.context.dialect();
+    let dialect = file.context.dialect();
     let lasts = |comment: &Range<usize>| {
-        let text = &script.text[comment.clone()];
-        if script.own_at(comment.start).is_some() || !begins(text) {
+        let text = &file.text[comment.clone()];
+        if file.own_at(comment.start).is_some() || !begins(text) {
             return false;
         }
         // After the last word of a statement it belongs to that.
-        let last = script.own_before(comment.start);
-        let between = last.and_then(|unit| script.text.get(unit.whole().end..comment.start));
+        let last = file.own_before(comment.start);
+        let between = last.and_then(|unit| file.text.get(unit.whole().end..comment.start));
         if between.is_some_and(|between| between.trim().is_empty()) {
             return true;
         }
@@ -52,11 +52,11 @@ fn skipped(script: &Script<'_>) -> Vec<Range<usize>> {
         let held = text.trim_start_matches(['/', '*', 'M', '!']).trim_start_matches(number).trim_end_matches("*/");
         matches!(ddl::parse(held, dialect).kind.class(), Class::Ddl | Class::Dml)
     };
-    script.comments().filter(lasts).collect()
+    file.comments().filter(lasts).collect()
 }
 
-fn report(script: &Script<'_>, span: Range<usize>, sink: &mut Sink) {
-    if let Some((message, help)) = judge(script, &script.text[span.clone()]) {
+fn report(file: &ParsedFile<'_>, span: Range<usize>, sink: &mut Sink) {
+    if let Some((message, help)) = judge(file, &file.text[span.clone()]) {
         sink.report(span, message).help(help);
     }
 }
@@ -103,7 +103,7 @@ fn opened(unit: &Unit<'_>) -> Vec<Range<usize>> {
 }
 
 /// What there is to say about a comment, and what to do.
-fn judge(script: &Script<'_>, comment: &str) -> Option<(String, &'static str)> {
+fn judge(file: &ParsedFile<'_>, comment: &str) -> Option<(String, &'static str)> {
     let mariadb = comment.starts_with("/*M!");
     let rest = comment.trim_start_matches(['/', '*', 'M', '!']);
     let digits = rest.bytes().take(6).take_while(u8::is_ascii_digit).count();
@@ -117,7 +117,7 @@ fn judge(script: &Script<'_>, comment: &str) -> Option<(String, &'static str)> {
         ));
     }
     let help = "Write the statement for the version that you run.";
-    match script.context.version {
+    match file.context.version {
         _ if number <= OLDEST.comment_number() => None,
         Some(version) if version.comment_number() >= number => None,
         Some(version) => Some((format!("MariaDB {version} skips this: it is for {number} and later."), help)),

@@ -5,26 +5,26 @@ use foldhash::HashSet;
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
 use crate::lint::cost::guard;
-use crate::lint::{Edit, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Edit, Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("explicit-algorithm", Group::Stall, Severity::Info)
     .needs_context()
     .page(include_str!("../../../docs/rules/explicit-algorithm.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
-    for (unit, alter) in script.alters() {
+    for (unit, alter) in file.alters() {
         let only_renames =
             alter.operations().all(|operation| matches!(operation, Operation::RenameTable(_) | Operation::Keys(_)));
         if only_renames {
             continue;
         }
         // What is expensive is said by other rules, and naming the ALGORITHM does not make it cheap.
-        let Some(cost) = script.cost(unit).filter(|cost| cost.algorithm == Algorithm::Instant) else { continue };
+        let Some(cost) = file.cost(unit).filter(|cost| cost.algorithm == Algorithm::Instant) else { continue };
         let Some((at, text)) = guard(alter, cost.algorithm) else { continue };
         let table = unit.quoted(&alter.table);
-        if cost.known && script.depends_on_charset(unit) {
+        if cost.known && file.depends_on_charset(unit) {
             continue;
         }
         if cost.known {
@@ -36,8 +36,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
         let depends = |operation| matches!(operation, &Operation::AddColumn { .. } | &Operation::DropColumn { .. });
         // One table that is not known is like the other: once for a file is enough.
-        let may = script.may_block_instant && alter.operations().any(depends);
-        if !may || script.is_small(unit) || !reported.insert(unit.direction) {
+        let may = file.may_block_instant && alter.operations().any(depends);
+        if !may || file.is_small(unit) || !reported.insert(unit.direction) {
             continue;
         }
         let message = format!(

@@ -4,14 +4,14 @@ use crate::ddl::ast::{AlterTable, Clause, Ident, KeyType, Operation, References}
 use crate::ddl::model::ForeignKey;
 use crate::lint::clauses::is_plain;
 use crate::lint::unit::{Unit, quoted};
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("foreign-key-on-existing-data", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/foreign-key-on-existing-data.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let (columns, references): (Vec<&Ident>, &References) = match &clause.operation {
             Operation::AddForeignKey(key) => (key.columns.iter().collect(), &key.references),
             Operation::AddColumn { column, .. } => match &column.references {
@@ -22,8 +22,8 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         };
         let child = unit.quoted(&alter.table);
         let parent = unit.quoted(&references.table);
-        let wait = script.wait(unit);
-        let question = script.ask(unit, Some(clause), "orphans");
+        let wait = file.wait(unit);
+        let question = file.ask(unit, Some(clause), "orphans");
         if !unit.profile.foreign_key_checks {
             if question.is_some() {
                 let message = format!(
@@ -36,9 +36,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let Some(question) = question else {
             let Some(wait) = wait else { continue };
             let name = columns.first().map(|column| quoted(column)).unwrap_or_default();
-            let is_new =
-                columns.iter().any(|column| script.column_before(unit, Deed::MakesNulls, &alter.table, &column.value))
-                    || alter.operations().any(|operation| matches!(operation, Operation::AddColumn { .. }));
+            let is_new = columns
+                .iter()
+                .any(|column| file.column_before(unit, NameChange::MakesNulls, &alter.table, &column.value))
+                || alter.operations().any(|operation| matches!(operation, Operation::AddColumn { .. }));
             let twin = twin(unit, &columns).map_or(String::new(), |name| {
                 format!(" The foreign key `{name}` on the same columns stays in force beside it.")
             });
@@ -60,7 +61,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         });
         let message = format!("The statement fails if a row of {child} has no parent in {parent}.{wait}");
         sink.report(unit.range(clause.span), message)
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .help("Without a check nothing is copied, and none is needed where all rows have a parent.")
             .asks([question])
             .instead(unchecked(unit, alter, clause));

@@ -3,16 +3,16 @@
 use foldhash::HashSet;
 
 use crate::ddl::ast::{Body, Kind, Operation, References, ReferentialAction};
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("foreign-key-parent", Group::Galera, Severity::Info)
     .needs_context()
     .page(include_str!("../../../docs/rules/foreign-key-parent.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
-    for unit in &script.units {
+    for unit in &file.units {
         let (table, references): (_, Vec<&References>) = match &unit.ast.body {
             Body::CreateTable(create) if !create.temporary => {
                 let in_columns = create.columns.iter().filter_map(|column| column.references.as_ref());
@@ -30,7 +30,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             _ => continue,
         };
         // A project has chosen its style long ago. Only a table in use gets new collisions.
-        if script.context.among_others && (unit.ast.kind == Kind::CreateTable || unit.of_new_table) {
+        if file.context.among_others && (unit.ast.kind == Kind::CreateTable || unit.of_new_table) {
             continue;
         }
         let Some(references) = references.into_iter().find(|references| {

@@ -3,7 +3,7 @@
 use foldhash::HashSet;
 
 use crate::ddl::model::Visibility;
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit, Verb};
+use crate::lint::{DmlKind, Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::migration::{is_versioned, names_its_version};
 use crate::sql::{Lexer, Token, TokenKind};
 
@@ -11,12 +11,12 @@ pub(super) const RULE: Rule = Rule::new("insert-without-columns", Group::Migrati
     .page(include_str!("../../../docs/rules/insert-without-columns.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
     // A file of a history runs once, on the columns of that moment.
-    let in_history = || script.context.among_others && (is_versioned(script.path) || names_its_version(script.path));
-    for unit in &script.units {
-        let Some(dml) = unit.dml().filter(|dml| dml.verb == Verb::Insert) else { continue };
+    let in_history = || file.context.among_others && (is_versioned(file.path) || names_its_version(file.path));
+    for unit in &file.units {
+        let Some(dml) = unit.dml().filter(|dml| dml.verb == DmlKind::Insert) else { continue };
         let Some(next) = dml.next else { continue };
         if let (Some(table), Some(values)) = (&unit.before, values(unit, next)) {
             let columns = table.columns.iter().filter(|column| column.visibility == Visibility::Visible).count();
@@ -33,10 +33,10 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             continue;
         }
         let sources = ["VALUES", "VALUE", "SELECT", "WITH", "TABLE"];
-        if !next.is_any(unit.sql, &sources) || script.is_new(unit, &dml.table) {
+        if !next.is_any(unit.sql, &sources) || file.is_new(unit, &dml.table) {
             continue;
         }
-        if in_history() && !script.migration.repeats(unit.offset) {
+        if in_history() && !file.migration.repeats(unit.offset) {
             continue;
         }
         // Once for a table is enough.

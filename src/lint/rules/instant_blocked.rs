@@ -2,7 +2,7 @@
 
 use crate::ddl::Moves;
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severity::Error)
     .needs_context()
@@ -12,15 +12,15 @@ pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severit
 /// The reasons of the classification that lie in the table and not in the statement.
 const IN_THE_TABLE: &[&str] = &["instant-fulltext", "instant-indexed-virtual", "instant-compressed"];
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter) in script.alters() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter) in file.alters() {
         let Some(clause) = alter.clauses.iter().find(|clause| changes_columns(&clause.operation)) else { continue };
         // Only a known table shows that.
-        let Some(cost) = script.cost(unit).filter(|cost| cost.known && cost.moves == Moves::Rows) else { continue };
+        let Some(cost) = file.cost(unit).filter(|cost| cost.known && cost.moves == Moves::Rows) else { continue };
         let Some(reason) = cost.reasons.iter().find(|reason| IN_THE_TABLE.contains(&reason.code.as_str())) else {
             continue;
         };
-        let Some(wait) = script.wait(unit) else { continue };
+        let Some(wait) = file.wait(unit) else { continue };
         let message = format!(
             "{} is rebuilt while every write of the cluster waits. {} {wait}",
             unit.quoted(&alter.table),

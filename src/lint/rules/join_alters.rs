@@ -5,7 +5,7 @@ use foldhash::{HashMap, HashSet};
 use super::foreign_key_on_existing_data::copies_for_the_check;
 use crate::ddl::ast::{AlterTable, Body, Ident, Operation};
 use crate::lint::clauses::adds_primary_key;
-use crate::lint::{By, Cost, Group, Place, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{By, Group, Occurrence, ParsedFile, Rule, Severity, Sink, StatementCost, Unit};
 use crate::migration::Direction;
 
 pub(super) const RULE: Rule = Rule::new("join-alters", Group::Stall, Severity::Warning)
@@ -17,27 +17,27 @@ pub(super) const RULE: Rule = Rule::new("join-alters", Group::Stall, Severity::W
 struct Chain<'u, 'a> {
     units: Vec<&'u Unit<'a>>,
     /// One statement that does the work of all, where it is certain to.
-    joined: Option<Joined>,
+    joined: Option<JoinedAlter>,
 }
 
 /// The text of several statements in one, and the columns and keys that it changes.
-struct Joined {
+struct JoinedAlter {
     sql: String,
     names: HashSet<String>,
 }
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut chains: Vec<Chain<'_, '_>> = Vec::new();
     // The chain that a table's next rebuild belongs to.
     let mut open: HashMap<(Direction, String), usize> = HashMap::default();
-    for unit in &script.units {
+    for unit in &file.units {
         if !open.is_empty() {
             for table in unit.written() {
                 open.remove(&(unit.direction, table.qualified(unit.database.as_deref())));
             }
         }
         let Body::AlterTable(alter) = &unit.ast.body else { continue };
-        if !script.cost(unit).is_some_and(Cost::is_rebuild) {
+        if !file.cost(unit).is_some_and(StatementCost::is_rebuild) {
             continue;
         }
         // One statement for several would still copy the table.
@@ -55,47 +55,51 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
         }
         open.insert(place, chains.len());
-        let joined = is_free(alter).then(|| Joined { sql: unit.sql.to_owned(), names: names(alter) });
+        let joined = is_free(alter).then(|| JoinedAlter { sql: unit.sql.to_owned(), names: names(alter) });
         chains.push(Chain { units: vec![unit], joined });
     }
     for Chain { units, joined } in chains {
         let again = units[1..].iter().find_map(|unit| {
             // What may fail on its rows says the same of a primary key that is recreated.
-            let said =
-                script.makes_way_for_a_key(unit) || script.makes_way_for_a_key(units[0]) && makes_key(script, unit);
-            Some((unit, script.wait(unit).filter(|_| !said)?))
+            let reported =
+                file.makes_way_for_a_key(unit) || file.makes_way_for_a_key(units[0]) && makes_key(file, unit);
+            Some((unit, file.wait(unit).filter(|_| !reported)?))
         });
         let Some((unit, wait)) = again else { continue };
         let table = unit.quoted_table();
         let others = units.iter().filter(|other| other.moment != unit.moment);
-        let worst = units.iter().filter_map(|unit| script.wait(unit)).max_by_key(|wait| wait.rank()).unwrap_or(wait);
+        let worst = units.iter().filter_map(|unit| file.wait(unit)).max_by_key(|wait| wait.rank()).unwrap_or(wait);
         let message = format!(
             "{table} is rebuilt {} times, and each time every write of the cluster waits. {worst}",
             units.len()
         );
         sink.report(unit.head(), message)
             .stalls(worst)
-            .also(others.map(|other| Place { span: other.head(), subject: other.whole(), table: Some(table.clone()) }))
+            .also(others.map(|other| Occurrence {
+                span: other.head(),
+                subject: other.whole(),
+                table: Some(table.clone()),
+            }))
             .help("Write one ALTER TABLE with the clauses of all, and run it with `schema apply`.")
             .instead(joined.map(|joined| format!("{};", joined.sql)));
     }
 }
 
 /// One statement that drops the table's primary key and does the work of another one, which makes the new key.
-pub(super) fn with_key_dropped(script: &Script<'_>, unit: &Unit<'_>) -> Option<String> {
-    let first = script.units_before(unit).next_back().filter(|first| script.makes_way_for_a_key(first))?;
+pub(super) fn with_key_dropped(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<String> {
+    let first = file.units_before(unit).next_back().filter(|first| file.makes_way_for_a_key(first))?;
     let (before, after) = (first.alter()?, unit.alter()?);
     let same = first.before.as_ref()?.name == unit.before.as_ref()?.name;
-    let alone = Joined { sql: first.sql.to_owned(), names: names(before) };
+    let alone = JoinedAlter { sql: first.sql.to_owned(), names: names(before) };
     let joined = joined(first, Some(&alone), unit, after).filter(|_| same && is_free(before))?;
     Some(format!("{};", joined.sql))
 }
 
 /// Whether the statement makes a primary key that rows may stand in the way of.
-fn makes_key(script: &Script<'_>, unit: &Unit<'_>) -> bool {
+fn makes_key(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
     let mut keys = alter.clauses.iter().filter(|clause| adds_primary_key(&clause.operation));
-    keys.any(|clause| script.ask(unit, Some(clause), "duplicates").is_some())
+    keys.any(|clause| file.ask(unit, Some(clause), "duplicates").is_some())
 }
 
 fn is_free(alter: &AlterTable) -> bool {
@@ -110,7 +114,12 @@ fn names(alter: &AlterTable) -> HashSet<String> {
 }
 
 /// One statement that does the work of those before it and of one more, where it is certain to.
-fn joined(first: &Unit<'_>, before: Option<&Joined>, second: &Unit<'_>, after: &AlterTable) -> Option<Joined> {
+fn joined(
+    first: &Unit<'_>,
+    before: Option<&JoinedAlter>,
+    second: &Unit<'_>,
+    after: &AlterTable,
+) -> Option<JoinedAlter> {
     use crate::ddl::model::Catalog;
     let (Some(before), Some(table), Some(end)) = (before, &first.before, &second.after) else { return None };
     // What stands within a procedure or a text may run under a condition of its own.
@@ -129,7 +138,7 @@ fn joined(first: &Unit<'_>, before: Option<&Joined>, second: &Unit<'_>, after: &
     let applied = catalog.apply(&statement, &sql, table.database.as_deref());
     let same = applied.after.as_ref().is_some_and(|after| after.same_definition(end));
     let names = before.names.union(&names).cloned().collect();
-    (same && applied.problems.is_empty()).then_some(Joined { sql, names })
+    (same && applied.problems.is_empty()).then_some(JoinedAlter { sql, names })
 }
 
 /// The columns and keys that a clause changes.

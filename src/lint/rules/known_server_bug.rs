@@ -6,7 +6,7 @@ use crate::ddl::Algorithm;
 use crate::ddl::ast::{Kind, Operation, PartitionOp, TypeName};
 use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Severity::Warning)
@@ -14,17 +14,17 @@ pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Se
     .page(include_str!("../../../docs/rules/known-server-bug.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    let Some(version) = script.context.version else { return };
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    let Some(version) = file.context.version else { return };
     let bugs: Vec<_> = known_bugs(version).collect();
     if bugs.is_empty() {
         return;
     }
     let mut reported = HashSet::default();
-    for unit in &script.units {
+    for unit in &file.units {
         for bug in &bugs {
             // The way out is another release: once for a file is enough.
-            if !meets(bug.id, script, unit) || !reported.insert((bug.id, unit.direction)) {
+            if !meets(bug.id, file, unit) || !reported.insert((bug.id, unit.direction)) {
                 continue;
             }
             let fixed: Vec<String> = bug.fixed_in.iter().map(ToString::to_string).collect();
@@ -46,7 +46,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 }
 
 /// Which statements can meet which fault. The faults themselves stand in `ddl::knowledge`.
-fn meets(bug: &str, script: &Script<'_>, unit: &Unit<'_>) -> bool {
+fn meets(bug: &str, file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let kind = unit.ast.kind;
     let operation = |wanted: fn(&Operation) -> bool| unit.operations().any(wanted);
     match bug {
@@ -58,7 +58,7 @@ fn meets(bug: &str, script: &Script<'_>, unit: &Unit<'_>) -> bool {
                 || kind == Kind::AlterTable && unit.before.as_ref().is_some_and(|table| !table.foreign_keys.is_empty())
         }
         "MDEV-32282" => kind == Kind::Flush,
-        "MDEV-33064" => script.cost(unit).is_some_and(|cost| {
+        "MDEV-33064" => file.cost(unit).is_some_and(|cost| {
             matches!(cost.algorithm, Algorithm::Nocopy | Algorithm::Inplace) && kind == Kind::AlterTable
         }),
         "MDEV-33214" => {

@@ -1,18 +1,18 @@
 //! LOCK TABLES.
 
 use crate::ddl::ast::{Kind, ObjectName};
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("lock-tables", Group::Galera, Severity::Warning)
     .on_the_way_down()
     .page(include_str!("../../../docs/rules/lock-tables.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in script.units.iter().filter(|unit| unit.ast.kind == Kind::LockTables) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in file.units.iter().filter(|unit| unit.ast.kind == Kind::LockTables) {
         // A dump locks the table that it has just created and fills it: nobody else knows the table yet.
         let tables = locked(unit);
-        if !tables.is_empty() && tables.iter().all(|name| script.is_new(unit, name)) {
+        if !tables.is_empty() && tables.iter().all(|name| file.is_new(unit, name)) {
             continue;
         }
         let message = "LOCK TABLES locks one node only. A schema change that reaches that node waits for it, and every write of the cluster \

@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::{ColumnDef, Ident, ObjectName, Operation};
 use crate::ddl::model::{Column, ColumnDefault, same_name};
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("lost-attribute", Group::Data, Severity::Warning)
     .needs_context()
@@ -17,16 +17,16 @@ struct Redefined<'u> {
     lost: Vec<&'static str>,
 }
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter) in script.alters() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter) in file.alters() {
         let columns: Vec<Redefined<'_>> =
-            alter.operations().filter_map(|operation| redefined(script, unit, &alter.table, operation)).collect();
+            alter.operations().filter_map(|operation| redefined(file, unit, &alter.table, operation)).collect();
         if columns.is_empty() {
             continue;
         }
         let table = unit.quoted(&alter.table);
         let says = |column: &Redefined<'_>| format!("`{}` of {table} loses {}.", column.before.name, column.loss());
-        let Some((wait, instead)) = script.wait(unit).zip(cheap_with_not_null(unit, &columns)) else {
+        let Some((wait, instead)) = file.wait(unit).zip(cheap_with_not_null(unit, &columns)) else {
             for column in &columns {
                 sink.report(unit.range(column.written.span), says(column)).column(&column.before.name).help(HELP);
             }
@@ -35,7 +35,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let all = columns.iter().map(says).collect::<Vec<_>>().join(" ");
         let message = format!("{all} For this the table is rebuilt while every write of the cluster waits. {wait}");
         sink.report(unit.range(columns[0].written.span), message)
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .help(HELP)
             .instead(Some(instead));
     }
@@ -44,7 +44,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 const HELP: &str = "MODIFY and CHANGE keep only what they name. Write the whole definition.";
 
 fn redefined<'u>(
-    script: &Script<'_>,
+    file: &ParsedFile<'_>,
     unit: &'u Unit<'_>,
     table: &ObjectName,
     operation: &'u Operation,
@@ -60,7 +60,7 @@ fn redefined<'u>(
     if matches!((key, &before.default), (Some([part]), ColumnDefault::Literal(_)) if part.column == before.id) {
         lost.retain(|lost| *lost != DEFAULT);
     }
-    let matters = !lost.is_empty() && !meant && !is_dropped_later(script, unit, table, &written.name);
+    let matters = !lost.is_empty() && !meant && !is_dropped_later(file, unit, table, &written.name);
     matters.then_some(Redefined { before, after, written, lost })
 }
 
@@ -99,12 +99,12 @@ fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<Str
 }
 
 /// RENAME and CHANGE take the name away as well, but not the column.
-fn is_dropped_later(script: &Script<'_>, unit: &Unit<'_>, table: &ObjectName, column: &Ident) -> bool {
+fn is_dropped_later(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &ObjectName, column: &Ident) -> bool {
     let drops = |operation: &Operation| matches!(operation, Operation::DropColumn { name, .. } if same_name(&name.value, &column.value));
     let is_table =
         |other: &Unit<'_>| other.ast.objects.first().is_some_and(|name| same_name(&name.name.value, &table.name.value));
-    let later = script.units[unit.moment.statement + 1..].iter().filter(|other| other.direction == unit.direction);
-    script.column_after(unit, Deed::DropsColumn, table, &column.value)
+    let later = file.units[unit.moment.statement + 1..].iter().filter(|other| other.direction == unit.direction);
+    file.column_after(unit, NameChange::DropsColumn, table, &column.value)
         && later.filter(|other| is_table(other)).any(|other| other.operations().any(drops))
 }
 

@@ -4,7 +4,7 @@ use crate::ddl::ast::{AlterTable, Body, ColumnKey, CreateTable, KeyType, Operati
 use crate::ddl::model::{KeyKind, Table};
 use crate::lint::clauses::may_give_key;
 use crate::lint::dml::names_a_version;
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("missing-primary-key", Group::Galera, Severity::Error)
     .page(include_str!("../../../docs/rules/missing-primary-key.md"))
@@ -13,23 +13,23 @@ pub(super) const RULE: Rule = Rule::new("missing-primary-key", Group::Galera, Se
 /// What follows. Where the table has another key, or gets one later, replication finds rows by that. Measured on 10.11.19.
 const WHAT: &str = "the other nodes may have to search the whole table for every row that changes, and may hold the rows in another order";
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         match &unit.ast.body {
-            Body::CreateTable(create) => created(script, unit, create, sink),
-            Body::AlterTable(alter) if !script.is_new(unit, &alter.table) => dropped(script, unit, alter, sink),
+            Body::CreateTable(create) => created(file, unit, create, sink),
+            Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => dropped(file, unit, alter, sink),
             _ => {}
         }
     }
 }
 
-fn created(script: &Script<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mut Sink) {
+fn created(file: &ParsedFile<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mut Sink) {
     // What was not understood may hold the key; so may the table or the query that it is made from.
     let elsewhere = create.temporary || create.source.is_some() || !create.unknown.is_empty() || unit.unfinished;
     if elsewhere || create.columns.is_empty() || identifies_rows(create) {
         return;
     }
-    if script.done_after(unit, Deed::GivesKey, &create.table.name) || names_a_version(&create.table.name.value) {
+    if file.done_after(unit, NameChange::GivesKey, &create.table.name) || names_a_version(&create.table.name.value) {
         return;
     }
     sink.report(unit.head(), format!("{} has no primary key: {WHAT}.", unit.quoted(&create.table)))
@@ -38,7 +38,7 @@ fn created(script: &Script<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mu
 }
 
 /// DROP PRIMARY KEY without another one.
-fn dropped(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut Sink) {
+fn dropped(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut Sink) {
     let drops = |operation: &Operation| match operation {
         Operation::DropPrimaryKey { .. } => true,
         Operation::DropKey { name, .. } => name.value.eq_ignore_ascii_case("primary"),
@@ -59,15 +59,15 @@ fn dropped(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut 
         Some(after) => keyed(after),
         None => alter.operations().any(may_give_key),
     };
-    if stays || script.done_after(unit, Deed::GivesKey, &alter.table.name) {
+    if stays || file.done_after(unit, NameChange::GivesKey, &alter.table.name) {
         return;
     }
     let unless = if unit.after.is_some() { "" } else { "Unless a unique key over NOT NULL columns is left, " };
-    let wait = script.wait_text(unit, "It is copied row by row for this while every write of the cluster waits.");
+    let wait = file.wait_text(unit, "It is copied row by row for this while every write of the cluster waits.");
     let message = format!("{unless}{} has no primary key from then on: {WHAT}.{wait}", unit.quoted(&alter.table));
     sink.report(unit.range(clause.span), message)
         .severity(if unless.is_empty() { Severity::Error } else { Severity::Warning })
-        .tells(Problem::Stall)
+        .mentions(Problem::Stall)
         .help("Add the new primary key in the same statement: DROP PRIMARY KEY, ADD PRIMARY KEY (..).");
 }
 

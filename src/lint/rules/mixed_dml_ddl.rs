@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::{Body, Kind};
 use crate::lint::dml::names_a_version;
-use crate::lint::{Dml, Group, Problem, Rule, Script, Severity, Sink, Unit, Verb};
+use crate::lint::{Dml, DmlKind, Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::Direction;
 use crate::queries::change;
 use crate::sql::{Lexer, LineIndex, Token, TokenKind};
@@ -11,8 +11,8 @@ pub(in crate::lint) const RULE: Rule = Rule::new("mixed-dml-ddl", Group::Migrati
     .page(include_str!("../../../docs/rules/mixed-dml-ddl.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    let up = || script.units.iter().filter(|unit| unit.direction == Direction::Up);
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    let up = || file.units.iter().filter(|unit| unit.direction == Direction::Up);
     let changes_schema = |unit: &&Unit<'_>| {
         let table = match &unit.ast.body {
             Body::AlterTable(alter) => &alter.table,
@@ -20,16 +20,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             Body::DropIndex(drop) => &drop.table,
             _ => return false,
         };
-        !script.is_new(unit, table) && !names_a_version(&table.name.value)
+        !file.is_new(unit, table) && !names_a_version(&table.name.value)
     };
     let Some(ddl) = up().find(changes_schema) else { return };
-    let line = |unit: &Unit<'_>| LineIndex::new(script.text).line(unit.offset);
+    let line = |unit: &Unit<'_>| LineIndex::new(file.text).line(unit.offset);
     let transaction =
         up().take_while(|unit| unit.offset < ddl.offset).filter(|unit| unit.ast.kind == Kind::Transaction);
     let begins =
         |unit: &Unit<'_>| unit.tokens().first().is_some_and(|token| token.is_any(unit.sql, &["BEGIN", "START"]));
     let transaction = transaction.last().filter(|unit| begins(unit));
-    let of_an_old_table = |unit: &Unit<'_>, dml: &Dml| !script.is_new(unit, &dml.table) && !dml.keeps_version(unit);
+    let of_an_old_table = |unit: &Unit<'_>, dml: &Dml| !file.is_new(unit, &dml.table) && !dml.keeps_version(unit);
     let changes = || up().filter_map(|unit| Some((unit, unit.dml()?))).filter(|(unit, dml)| of_an_old_table(unit, dml));
     let Some(first) = changes().next() else {
         if let Some(transaction) = transaction {
@@ -73,7 +73,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 /// Whether an INSERT writes out the keys of its rows, so that the server refuses them the second time. As a rule the first column is
 /// the key of a table that is not known.
 fn writes_key(unit: &Unit<'_>, dml: &Dml) -> bool {
-    let Some(next) = dml.next.filter(|_| dml.verb == Verb::Insert) else { return false };
+    let Some(next) = dml.next.filter(|_| dml.verb == DmlKind::Insert) else { return false };
     let text = unit.sql;
     let tokens = Lexer::new(text, unit.dialect).significant();
     let after = tokens.skip_while(|token| token.span.start < next.span.start);

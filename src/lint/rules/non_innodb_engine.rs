@@ -3,7 +3,7 @@
 use crate::ddl::ast::{Body, Operation, TableOption};
 use crate::ddl::model::Table;
 use crate::lint::clauses::engine_option;
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("non-innodb-engine", Group::Galera, Severity::Error)
     .page(include_str!("../../../docs/rules/non-innodb-engine.md"))
@@ -15,21 +15,21 @@ pub(super) const LOCAL: &[&str] =
 /// Engines that a MariaDB server does not have, so that, without NO_ENGINE_SUBSTITUTION, another takes their place.
 const ABSENT: &[&str] = &["bdb", "berkeleydb", "falcon", "isam", "ndb", "ndbcluster"];
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
-        altered(script, unit, sink);
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
+        altered(file, unit, sink);
         match &unit.ast.body {
             // A dump makes such a table in the place of each view, and drops it later.
             Body::CreateTable(create)
-                if !create.temporary && !script.done_after(unit, Deed::Drops, &create.table.name) =>
+                if !create.temporary && !file.done_after(unit, NameChange::Drops, &create.table.name) =>
             {
                 for option in create.options.iter().filter(|option| option.name == "engine") {
-                    judge(script, unit, &unit.quoted(&create.table), option, sink);
+                    judge(file, unit, &unit.quoted(&create.table), option, sink);
                 }
             }
             Body::AlterTable(alter) => {
                 for option in alter.operations().filter_map(engine_option) {
-                    judge(script, unit, &unit.quoted(&alter.table), option, sink);
+                    judge(file, unit, &unit.quoted(&alter.table), option, sink);
                 }
             }
             _ => {}
@@ -38,7 +38,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 }
 
 /// A table that has such an engine already. It is reported once, where the files first make or change it.
-fn altered(script: &Script<'_>, unit: &Unit<'_>, sink: &mut Sink) {
+fn altered(file: &ParsedFile<'_>, unit: &Unit<'_>, sink: &mut Sink) {
     let Some(table) = unit.before.as_ref().filter(|table| !table.temporary) else { return };
     // Dumps switch the keys off before they fill a table.
     let changes = match &unit.ast.body {
@@ -51,7 +51,7 @@ fn altered(script: &Script<'_>, unit: &Unit<'_>, sink: &mut Sink) {
         return;
     }
     // A table that is known to be large is worth a finding each time it is copied.
-    if !unit.first && script.size(unit).is_some() {
+    if !unit.first && file.size(unit).is_some() {
         return;
     }
     let name = unit.quoted_table();
@@ -62,7 +62,7 @@ fn altered(script: &Script<'_>, unit: &Unit<'_>, sink: &mut Sink) {
     let draft = sink
         .report(unit.head(), message)
         .severity(Severity::Warning)
-        .tells(Problem::Stall)
+        .mentions(Problem::Stall)
         .help("Move its rows into an InnoDB table; `schema rules convert-to-innodb` says how.");
     if !unit.first {
         draft.quiet();
@@ -74,13 +74,13 @@ pub(super) fn is_local(table: &Table) -> bool {
     LOCAL.contains(&table.options.engine.to_ascii_lowercase().as_str())
 }
 
-fn judge(script: &Script<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
+fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
     let engine = option.value.to_ascii_lowercase();
     let span = unit.range(option.span);
     let help = "ENGINE=InnoDB";
     if LOCAL.contains(&engine.as_str()) {
         // An ALGORITHM that the server ignores is a problem of its own.
-        let wait = script.wait(unit).filter(|_| unit.alter().is_some_and(|alter| alter.algorithm.is_none()));
+        let wait = file.wait(unit).filter(|_| unit.alter().is_some_and(|alter| alter.algorithm.is_none()));
         let which = if wait.is_some() { "This and most" } else { "Most" };
         let message = format!(
             "Rows of {table} do not replicate: Galera replicates InnoDB, and {} keeps them on the node where they \
@@ -89,7 +89,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, table: &str, option: &TableOption
         );
         let draft = sink.report(span, message).help(help);
         if wait.is_some() {
-            draft.tells(Problem::Stall);
+            draft.mentions(Problem::Stall);
         }
     } else if ABSENT.contains(&engine.as_str()) {
         let message = format!("MariaDB has no engine {}, and {table} gets the server's default one.", option.value);

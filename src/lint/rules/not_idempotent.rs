@@ -1,7 +1,7 @@
 //! Statements that cannot run twice, in files that may.
 
 use crate::ddl::ast::{Body, Class, Kind, Operation};
-use crate::lint::{By, Deed, Edit, Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{By, Edit, Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::migration::Direction;
 use crate::sql::LineIndex;
 
@@ -9,13 +9,13 @@ pub(super) const RULE: Rule = Rule::new("not-idempotent", Group::Migration, Seve
     .page(include_str!("../../../docs/rules/not-idempotent.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
-        if script.migration.repeats(unit.offset) && !undone_before(script, unit) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
+        if file.migration.repeats(unit.offset) && !undone_before(file, unit) {
             repeated(unit, sink);
         }
     }
-    retried(script, sink);
+    retried(file, sink);
 }
 
 /// A file that the framework runs again as a matter of course.
@@ -32,25 +32,25 @@ fn repeated(unit: &Unit<'_>, sink: &mut Sink) {
 }
 
 /// A file with several schema changes, of which a later one may fail on the rows that are there.
-fn retried(script: &Script<'_>, sink: &mut Sink) {
+fn retried(file: &ParsedFile<'_>, sink: &mut Sink) {
     let changes = |unit: &&Unit<'_>| {
-        let itself = unit.by == By::Itself && !script.migration.repeats(unit.offset);
+        let itself = unit.by == By::Itself && !file.migration.repeats(unit.offset);
         unit.direction == Direction::Up && unit.ast.kind.class() == Class::Ddl && itself
     };
     // A new table is made as a rule; changes of what exists are what one retries at three in the morning.
-    let mut altering = script.units.iter().filter(changes).filter(|unit| match &unit.ast.body {
-        Body::AlterTable(alter) => !script.is_new(unit, &alter.table),
-        Body::CreateIndex(create) => !script.is_new(unit, &create.table),
+    let mut altering = file.units.iter().filter(changes).filter(|unit| match &unit.ast.body {
+        Body::AlterTable(alter) => !file.is_new(unit, &alter.table),
+        Body::CreateIndex(create) => !file.is_new(unit, &create.table),
         _ => false,
     });
     if altering.next().and_then(once_only).is_none() {
         return;
     }
     // Another finding says already which statement belongs into a file of its own.
-    let asked: Vec<(&Unit<'_>, bool)> = altering.filter_map(|unit| Some((unit, asks_rows(script, unit)?))).collect();
+    let asked: Vec<(&Unit<'_>, bool)> = altering.filter_map(|unit| Some((unit, asks_rows(file, unit)?))).collect();
     let Some((failing, _)) = asked.first().filter(|_| asked.iter().all(|(_, late)| !late)) else { return };
-    let line = LineIndex::new(script.text).line(failing.offset);
-    let before = script.units.iter().filter(changes).take_while(|unit| unit.offset < failing.offset);
+    let line = LineIndex::new(file.text).line(failing.offset);
+    let before = file.units.iter().filter(changes).take_while(|unit| unit.offset < failing.offset);
     let again: Vec<_> = before.filter_map(|unit| Some((unit, once_only(unit)?))).collect();
     let Some((first, write)) = again.first() else { return };
     let or_write = if again.len() == 1 { format!(", or write {write}") } else { String::new() };
@@ -63,8 +63,8 @@ fn retried(script: &Script<'_>, sink: &mut Sink) {
 }
 
 /// Whether rows that are there are likely to make the statement fail; true inside where they can only be asked once the file has begun.
-fn asks_rows(script: &Script<'_>, unit: &Unit<'_>) -> Option<bool> {
-    let asked = |clause, code| script.ask(unit, clause, code).filter(|question| !question.widens);
+fn asks_rows(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<bool> {
+    let asked = |clause, code| file.ask(unit, clause, code).filter(|question| !question.widens);
     let Body::AlterTable(alter) = &unit.ast.body else {
         return asked(None, "duplicates").map(|question| question.late);
     };
@@ -123,8 +123,8 @@ fn or_replace(unit: &Unit<'_>) -> Option<Edit> {
 }
 
 /// Whether the file drops the object before it makes it.
-fn undone_before(script: &Script<'_>, unit: &Unit<'_>) -> bool {
-    unit.ast.objects.first().is_some_and(|object| script.done_before(unit, Deed::Drops, &object.name))
+fn undone_before(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
+    unit.ast.objects.first().is_some_and(|object| file.done_before(unit, NameChange::Drops, &object.name))
 }
 
 #[cfg(test)]

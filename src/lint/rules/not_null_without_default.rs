@@ -2,18 +2,18 @@
 
 use crate::ddl::ast::{AlterTable, Clause, ColumnDef, Operation, TypeName};
 use crate::lint::unit::quoted;
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("not-null-without-default", Group::Compatibility, Severity::Warning)
     .page(include_str!("../../../docs/rules/not-null-without-default.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
-        let Some(column) = unknown_to_application(script, unit, alter, clause) else { continue };
-        let fails = fails_on_null(script, unit, alter, clause);
-        let question = fails.as_ref().and_then(|_| script.ask(unit, Some(clause), "nulls"));
-        let fails = fails.or_else(|| rebuilds(script, unit, clause)).map(|fails| format!(" {fails}"));
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
+        let Some(column) = unknown_to_application(file, unit, alter, clause) else { continue };
+        let fails = fails_on_null(file, unit, alter, clause);
+        let question = fails.as_ref().and_then(|_| file.ask(unit, Some(clause), "nulls"));
+        let fails = fails.or_else(|| rebuilds(file, unit, clause)).map(|fails| format!(" {fails}"));
         let message = format!(
             "The running application does not know {} of {}, and its INSERTs fail without a value for it.{}",
             quoted(&column.name),
@@ -25,16 +25,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             .column(&column.name.value)
             .help("Give it a DEFAULT, or let it be NULL until every application writes it.");
         if fails.is_some() {
-            draft.tells(Problem::Stall).asks(question);
+            draft.mentions(Problem::Stall).asks(question);
         }
     }
 }
 
 /// What NOT NULL costs where the file has filled the column, or the table is not known.
-fn rebuilds(script: &Script<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
+fn rebuilds(file: &ParsedFile<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
     clause.operation.redefined()?;
-    script.cost(unit)?.reasons.iter().find(|reason| reason.code == "not-null")?;
-    let wait = script.wait(unit)?;
+    file.cost(unit)?.reasons.iter().find(|reason| reason.code == "not-null")?;
+    let wait = file.wait(unit)?;
     Some(format!(
         "NOT NULL rebuilds the table while every write of the cluster waits, and fails on the first NULL. {wait}"
     ))
@@ -42,7 +42,7 @@ fn rebuilds(script: &Script<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<Str
 
 /// The column that needs a value after the clause, where the running application cannot know that.
 pub(super) fn unknown_to_application<'c>(
-    script: &Script<'_>,
+    file: &ParsedFile<'_>,
     unit: &Unit<'_>,
     alter: &AlterTable,
     clause: &'c Clause,
@@ -50,8 +50,8 @@ pub(super) fn unknown_to_application<'c>(
     let column = match &clause.operation {
         Operation::AddColumn { column, .. } => column,
         // No application knows it yet.
-        Operation::ModifyColumn { column, .. } if script.began_empty(unit, &alter.table, &column.name) => column,
-        Operation::ChangeColumn { old, column, .. } if script.began_empty(unit, &alter.table, old) => column,
+        Operation::ModifyColumn { column, .. } if file.began_empty(unit, &alter.table, &column.name) => column,
+        Operation::ChangeColumn { old, column, .. } if file.began_empty(unit, &alter.table, old) => column,
         _ => return None,
     };
     let filled = column.default.is_some()
@@ -64,7 +64,7 @@ pub(super) fn unknown_to_application<'c>(
         || column.on_update.is_some() && column.data_type.name == TypeName::Timestamp;
     // An application that has written the column before writes it still.
     let again = || {
-        script.column_before(unit, Deed::DropsColumn, &alter.table, &column.name.value)
+        file.column_before(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
             || alter.operations().any(|other| match other {
                 Operation::DropColumn { name, .. } => name.value.eq_ignore_ascii_case(&column.name.value),
                 _ => false,
@@ -75,7 +75,7 @@ pub(super) fn unknown_to_application<'c>(
 
 /// What happens where the clause forbids a NULL that rows may have, in sentences.
 pub(super) fn fails_on_null(
-    script: &Script<'_>,
+    file: &ParsedFile<'_>,
     unit: &Unit<'_>,
     alter: &AlterTable,
     clause: &Clause,
@@ -86,12 +86,12 @@ pub(super) fn fails_on_null(
     if !was_nullable
         || column.nullable != Some(false)
         || column.auto_increment
-        || script.is_filled(unit, &alter.table, old)
+        || file.is_filled(unit, &alter.table, old)
     {
         return None;
     }
     let wait =
-        script.wait_text(unit, "To find out, the server rebuilds the table while every write of the cluster waits.");
+        file.wait_text(unit, "To find out, the server rebuilds the table while every write of the cluster waits.");
     Some(format!("The statement fails if `{}` of {} is NULL in a row.{wait}", old.value, unit.quoted(&alter.table)))
 }
 

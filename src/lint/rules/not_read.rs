@@ -1,6 +1,6 @@
 //! Migrations that are no SQL. The linter itself finds those in another language, before any other rule.
 
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("not-read", Group::Migration, Severity::Error)
     .on_the_way_down()
@@ -8,8 +8,8 @@ pub(in crate::lint) const RULE: Rule = Rule::new("not-read", Group::Migration, S
     .check(check);
 
 /// Tags of a template that write statements.
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for tag in script.migration.unread() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for tag in file.migration.unread() {
         sink.report(tag.clone(), "The template writes SQL here, which was not read.")
             .severity(Severity::Warning)
             .help("Let the template's program write the SQL, and look at that: PROGRAM | schema lint -");

@@ -1,7 +1,7 @@
 //! Text that a server would refuse, or that this tool cannot parse.
 
 use crate::ddl::ast::{Body, Kind, Operation};
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::{first_words, split};
 
 pub(super) const RULE: Rule = Rule::new("not-understood", Group::Migration, Severity::Error)
@@ -9,9 +9,9 @@ pub(super) const RULE: Rule = Rule::new("not-understood", Group::Migration, Seve
     .page(include_str!("../../../docs/rules/not-understood.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // What is known to be wrong with a text says more than that it cannot be read.
-    for unit in script.units.iter().filter(|unit| !unit.unfinished && unit.refusals.is_empty()) {
+    for unit in file.units.iter().filter(|unit| !unit.unfinished && unit.refusals.is_empty()) {
         match &unit.ast.body {
             Body::Opaque if unit.ast.kind == Kind::Unknown => no_statement(unit, sink),
             Body::Opaque => {

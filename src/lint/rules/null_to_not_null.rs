@@ -1,26 +1,26 @@
 //! MODIFY and CHANGE to NOT NULL.
 
 use super::not_null_without_default::{fails_on_null, unknown_to_application};
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("null-to-not-null", Group::Compatibility, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/null-to-not-null.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Some((old, column)) = clause.operation.redefined() else { continue };
         // `not-null-without-default` says both.
-        if unknown_to_application(script, unit, alter, clause).is_some() {
+        if unknown_to_application(file, unit, alter, clause).is_some() {
             continue;
         }
-        let Some(fails) = fails_on_null(script, unit, alter, clause) else { continue };
+        let Some(fails) = fails_on_null(file, unit, alter, clause) else { continue };
         sink.report(unit.range(column.span), fails)
-            .tells(Problem::Stall)
+            .mentions(Problem::Stall)
             .column(&old.value)
             .help("Let every application write a value, fill the rows that have none in batches, and change the column last.")
-            .asks(script.ask(unit, Some(clause), "nulls"));
+            .asks(file.ask(unit, Some(clause), "nulls"));
     }
 }
 

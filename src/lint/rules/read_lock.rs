@@ -1,15 +1,15 @@
 //! FLUSH TABLES WITH READ LOCK.
 
 use crate::ddl::ast::Kind;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("read-lock", Group::Galera, Severity::Error)
     .on_the_way_down()
     .page(include_str!("../../../docs/rules/read-lock.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in script.units.iter().filter(|unit| unit.ast.kind == Kind::Flush) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in file.units.iter().filter(|unit| unit.ast.kind == Kind::Flush) {
         let tokens = unit.tokens();
         let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(unit.sql, word));
         let all_tables = (1..tokens.len()).find(|at| is(*at, "TABLES") || is(*at, "TABLE"));

@@ -5,14 +5,14 @@ use crate::ddl::model::same_name;
 use crate::lint::clauses::{adds_column, old_and_new_name};
 use crate::lint::dml::names_a_version;
 use crate::lint::unit::quoted;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("rename-column", Group::Compatibility, Severity::Warning)
     .page(include_str!("../../../docs/rules/rename-column.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Some((from, to)) = old_and_new_name(&clause.operation) else { continue };
         // Another spelling of the same name is the same column to every query.
         if from.value.eq_ignore_ascii_case(&to.value) {
@@ -20,12 +20,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
         // No application knows a column that this file has added, or one whose name says which file ran last.
         if names_a_version(&alter.table.name.value)
-            || script.column_before(unit, Deed::MakesColumn, &alter.table, &from.value)
-            || has_new_name(script, unit, &alter.table)
+            || file.column_before(unit, NameChange::MakesColumn, &alter.table, &from.value)
+            || has_new_name(file, unit, &alter.table)
         {
             continue;
         }
-        let again = is_added_again(script, unit, alter, from);
+        let again = is_added_again(file, unit, alter, from);
         let happens = if again {
             "the running application reads and writes the new column of the old name, without an error"
         } else {
@@ -43,7 +43,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
 }
 
 /// Whether the file gave the table this name, and leaves it there: the running application does not find it at all.
-pub(super) fn has_new_name(script: &Script<'_>, unit: &Unit<'_>, table: &ObjectName) -> bool {
+pub(super) fn has_new_name(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &ObjectName) -> bool {
     let is_it = |name: &ObjectName| same_name(&name.name.value, &table.name.value);
     let moves = |other: &Unit<'_>| match &other.ast.body {
         Body::RenameTable { renames, .. } => renames.iter().any(|rename| is_it(&rename.from)),
@@ -52,17 +52,17 @@ pub(super) fn has_new_name(script: &Script<'_>, unit: &Unit<'_>, table: &ObjectN
         }
         _ => false,
     };
-    script.done_before(unit, Deed::MakesTable, &table.name)
-        && !script.units.iter().any(|other| other.offset >= unit.offset && moves(other))
+    file.done_before(unit, NameChange::MakesTable, &table.name)
+        && !file.units.iter().any(|other| other.offset >= unit.offset && moves(other))
 }
 
 /// Whether the file adds a column of the old name at once, or later.
-fn is_added_again(script: &Script<'_>, unit: &Unit<'_>, alter: &AlterTable, name: &Ident) -> bool {
+fn is_added_again(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, name: &Ident) -> bool {
     let adds = |alter: &AlterTable| alter.operations().any(|operation| adds_column(operation, name));
     let same = |other: &AlterTable| same_name(&other.table.name.value, &alter.table.name.value);
     adds(alter)
-        || script.column_after(unit, Deed::MakesColumn, &alter.table, &name.value)
-            && script.alters().any(|(other, later)| other.offset > unit.offset && same(later) && adds(later))
+        || file.column_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
+            && file.alters().any(|(other, later)| other.offset > unit.offset && same(later) && adds(later))
 }
 
 #[cfg(test)]

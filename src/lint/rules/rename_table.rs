@@ -1,14 +1,14 @@
 //! RENAME TABLE.
 
 use crate::ddl::ast::{Body, ObjectName, Operation};
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("rename-table", Group::Compatibility, Severity::Warning)
     .page(include_str!("../../../docs/rules/rename-table.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         match &unit.ast.body {
             Body::RenameTable { renames, .. } => {
                 for rename in renames {
@@ -16,16 +16,16 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                     // one that goes, and was made for that.
                     let swapped =
                         renames.iter().any(|other| same(&other.to, &rename.from) || same(&other.from, &rename.to));
-                    if !swapped && !script.is_new(unit, &rename.from) && !script.is_made_again(unit, &rename.from) {
+                    if !swapped && !file.is_new(unit, &rename.from) && !file.is_made_again(unit, &rename.from) {
                         let span = unit.range(rename.from.span().to(rename.to.span()));
                         report(unit, span, &rename.from, &rename.to, sink);
                     }
                 }
             }
-            Body::AlterTable(alter) if !script.is_new(unit, &alter.table) => {
+            Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => {
                 for clause in &alter.clauses {
                     if let Operation::RenameTable(to) = &clause.operation
-                        && !script.is_made_again(unit, &alter.table)
+                        && !file.is_made_again(unit, &alter.table)
                     {
                         report(unit, unit.range(clause.span), &alter.table, to, sink);
                     }

@@ -2,7 +2,7 @@
 
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{Assignment, Body, Scope};
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("replication-switch", Group::Galera, Severity::Error)
@@ -10,30 +10,30 @@ pub(super) const RULE: Rule = Rule::new("replication-switch", Group::Galera, Sev
     .page(include_str!("../../../docs/rules/replication-switch.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // What a client sends for itself only matters to a schema change that takes long, or may.
     let takes_long = |unit: &Unit<'_>| match &unit.ast.body {
-        Body::AlterTable(_) | Body::CreateIndex(_) => script.wait(unit).is_some() || may_take_long(script, unit),
+        Body::AlterTable(_) | Body::CreateIndex(_) => file.wait(unit).is_some() || may_take_long(file, unit),
         _ => false,
     };
     let sets = |unit: &&Unit<'_>| matches!(unit.ast.body, Body::Set(_)) || !unit.ast.set_statement.is_empty();
-    if !script.units.iter().any(|unit| sets(&unit)) {
+    if !file.units.iter().any(|unit| sets(&unit)) {
         return;
     }
-    let last = script.units.iter().rposition(takes_long).unwrap_or_default();
-    for (number, unit) in script.units.iter().enumerate() {
+    let last = file.units.iter().rposition(takes_long).unwrap_or_default();
+    for (number, unit) in file.units.iter().enumerate() {
         if let Body::Set(assignments) = &unit.ast.body {
             for assignment in assignments {
-                judge(script, unit, assignment, number < last, sink);
+                judge(file, unit, assignment, number < last, sink);
             }
         }
         for assignment in &unit.ast.set_statement {
-            judge(script, unit, assignment, takes_long(unit), sink);
+            judge(file, unit, assignment, takes_long(unit), sink);
         }
     }
 }
 
-fn judge(script: &Script<'_>, unit: &Unit<'_>, assignment: &Assignment, changes: bool, sink: &mut Sink) {
+fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, assignment: &Assignment, changes: bool, sink: &mut Sink) {
     if assignment.scope == Scope::User {
         return;
     }
@@ -72,7 +72,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, assignment: &Assignment, changes:
         ),
         // Up to 11.4 (MDEV-33655).
         "alter_algorithm" | "old_alter_table"
-            if changes && value != "default" && script.context.version_or_usual() < ServerVersion::new(11, 5, 0) =>
+            if changes && value != "default" && file.context.version_or_usual() < ServerVersion::new(11, 5, 0) =>
         {
             (
                 Severity::Warning,

@@ -3,16 +3,16 @@
 use crate::ddl::ast::{Body, Ident, Operation};
 use crate::ddl::knowledge::reserved_since;
 use crate::lint::context::OLDEST;
-use crate::lint::{Edit, Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("reserved-word", Group::Migration, Severity::Error)
     .needs_context()
     .page(include_str!("../../../docs/rules/reserved-word.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
-        each_new_name(unit, |name| judge(script, unit, name, sink));
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
+        each_new_name(unit, |name| judge(file, unit, name, sink));
     }
 }
 
@@ -38,7 +38,7 @@ fn each_new_name<'u>(unit: &'u Unit<'_>, mut see: impl FnMut(&'u Ident)) {
     }
 }
 
-fn judge(script: &Script<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
+fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
     // Quotes make the text longer than the name.
     if name.span.end - name.span.start != u32::try_from(name.value.len()).unwrap_or(u32::MAX) {
         return;
@@ -50,7 +50,7 @@ fn judge(script: &Script<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) {
     let Some(since) = reserved_since(&name.value) else { return };
     let upper = name.value.to_ascii_uppercase();
     let series = format!("{}.{}", since.major, since.minor);
-    let (severity, message) = match script.context.version {
+    let (severity, message) = match file.context.version {
         Some(version) if version >= since => (
             Severity::Error,
             format!("{upper} is a reserved word in MariaDB {version}: without backticks this is a syntax error."),

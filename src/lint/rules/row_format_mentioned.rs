@@ -1,15 +1,15 @@
 //! ROW_FORMAT and KEY_BLOCK_SIZE in ALTER TABLE.
 
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("row-format-mentioned", Group::Stall, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/row-format-mentioned.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Operation::Option(option) = &clause.operation else { continue };
         if option.name != "row_format" && option.name != "key_block_size" {
             continue;
@@ -17,7 +17,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if unit.before.as_ref().is_some_and(|table| !table.is_innodb()) {
             continue;
         }
-        let Some(wait) = script.wait(unit) else { continue };
+        let Some(wait) = file.wait(unit) else { continue };
         let written = unit.text(option.span);
         let table = unit.quoted(&alter.table);
         // Without a name the table has the format that was the default when it was made.

@@ -2,20 +2,20 @@
 
 use crate::ddl::ast::{Body, Kind};
 use crate::ddl::shared_cache;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::Span;
 
 pub(super) const RULE: Rule = Rule::new("sequence-cache", Group::Galera, Severity::Warning)
     .page(include_str!("../../../docs/rules/sequence-cache.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         let Body::Sequence(sequence) = &unit.ast.body else { continue };
         let span = |span: Option<Span>| span.map_or_else(|| unit.head(), |span| unit.range(span));
         if let Some(refusal) = unit.refusals.iter().find(|refusal| refusal.code == "sequence-cache") {
             // Other versions do not look at it.
-            let severity = if script.context.version.is_some() { Severity::Error } else { Severity::Warning };
+            let severity = if file.context.version.is_some() { Severity::Error } else { Severity::Warning };
             sink.report(span(refusal.span), refusal.text.clone()).severity(severity);
         } else if unit.ast.kind == Kind::CreateSequence
             && !sequence.temporary

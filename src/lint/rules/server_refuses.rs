@@ -4,7 +4,7 @@ use foldhash::HashSet;
 
 use crate::ddl::ast::Kind;
 use crate::lint::unit::Trust;
-use crate::lint::{Cost, Group, Rule, Script, Severity, Sink, Unit, Wait};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost, Unit, Wait};
 use crate::plan::Job;
 
 pub(in crate::lint) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Severity::Error)
@@ -15,8 +15,8 @@ pub(in crate::lint) const RULE: Rule = Rule::new("server-refuses", Group::Migrat
 /// Kinds of refusals that have rules of their own.
 const ELSEWHERE: &[&str] = &["not-in-version", "reserved-word", "sequence-cache"];
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         let mut reported = HashSet::default();
         let ours = unit.refusals.iter().filter(|refusal| !ELSEWHERE.contains(&refusal.code));
         for refusal in ours.filter(|refusal| reported.insert(&refusal.text)) {
@@ -37,20 +37,20 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             // Error 1235 of 10.11.19.
             sink.report(unit.head(), "Galera has no XA transactions.").help("Write START TRANSACTION and COMMIT.");
         }
-        if let Some(cost) = script.cost(unit).filter(|cost| cost.refused) {
-            way(script, unit, cost, sink);
+        if let Some(cost) = file.cost(unit).filter(|cost| cost.refused) {
+            way(file, unit, cost, sink);
         }
     }
 }
 
 /// An ALGORITHM or a LOCK that the table does not allow.
-fn way(script: &Script<'_>, unit: &Unit<'_>, cost: &Cost, sink: &mut Sink) {
+fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut Sink) {
     let Some(reason) = cost.reasons.iter().find(|reason| reason.code == "refused-by-server") else { return };
     let severity = if cost.known { Severity::Error } else { Severity::Warning };
     let report = sink.report(unit.head(), reason.text.clone()).severity(severity);
     if let Some(cheaper) = unit.cheaper() {
         report.help("This is cheaper:").instead(Some(cheaper.text()));
-    } else if let Some(wait) = Wait::of(&Job::usual(cost.algorithm), script.size(unit)) {
+    } else if let Some(wait) = Wait::of(&Job::usual(cost.algorithm), file.size(unit)) {
         report.help(format!(
             "Then every write of the cluster waits for it. {wait} `schema apply` changes one node after the other where that is safe."
         ));

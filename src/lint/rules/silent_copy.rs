@@ -1,7 +1,7 @@
 //! Clauses that copy the table whatever ALGORITHM says.
 
 use crate::ddl::ast::Operation;
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("silent-copy", Group::Stall, Severity::Error)
@@ -9,9 +9,9 @@ pub(super) const RULE: Rule = Rule::new("silent-copy", Group::Stall, Severity::E
     .page(include_str!("../../../docs/rules/silent-copy.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
-        let Some(wait) = script.wait(unit) else { continue };
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
+        let Some(wait) = file.wait(unit) else { continue };
         let others = alter
             .operations()
             .filter(|other| !matches!(other, Operation::Algorithm(_) | Operation::Lock(_) | Operation::Keys(_)))
@@ -36,7 +36,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let table = unit.quoted(&alter.table);
         let guarded = alter.algorithm.as_deref().is_some_and(|algorithm| !matches!(algorithm, "COPY" | "DEFAULT"));
         // Measured: 10.11.19 accepts and copies, 11.8.6 refuses. Where the line lies in between was not looked at.
-        let refuses = script.context.version.is_some_and(|version| version >= ServerVersion::new(11, 8, 0));
+        let refuses = file.context.version.is_some_and(|version| version >= ServerVersion::new(11, 8, 0));
         let message = match (guarded, refuses) {
             (true, true) => {
                 format!("{what} needs a copy of {table}, so the server refuses this ALGORITHM.")

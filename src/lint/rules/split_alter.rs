@@ -1,18 +1,18 @@
 //! Clauses that cost more together than apart.
 
-use crate::lint::{Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("split-alter", Group::Stall, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/split-alter.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter) in script.alters() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter) in file.alters() {
         if alter.clauses.len() < 2 || super::add_column_with_index::pair(alter).is_some() {
             continue;
         }
-        let Some(wait) = script.wait(unit) else { continue };
+        let Some(wait) = file.wait(unit) else { continue };
         let Some(cheaper) = unit.cheaper().filter(|cheaper| cheaper.statements.len() > 1) else { continue };
         let message = format!(
             "The clauses of this statement cost more together than apart: {} is rebuilt while every write of the \
@@ -22,7 +22,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         sink.report(unit.head(), message)
             .stalls(wait)
             .help("Write them as statements of their own.")
-            .fix(script.replace(unit, &cheaper))
+            .fix(file.replace(unit, &cheaper))
             .instead(Some(cheaper.text()));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::ddl::ast::{Body, Ident, Kind, ObjectName, Operation};
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::plan::facts::TableName;
 use crate::queries::{Finder, Known, Thing, Use, Wanted, lower};
 
@@ -14,26 +14,26 @@ pub(super) const RULE: Rule = Rule::new("still-used", Group::Compatibility, Seve
     .check(check);
 
 /// Something that a statement takes away from under its name.
-struct Gone<'u> {
+struct Removed<'u> {
     place: Range<usize>,
     table: &'u ObjectName,
     member: Option<(&'static str, &'u Ident)>,
 }
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    let queries = &script.context.queries;
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    let queries = &file.context.queries;
     if queries.is_empty() {
         return;
     }
     let databases: BTreeSet<&str> = queries.iter().filter_map(|(seen, _)| seen.database.as_deref()).collect();
-    for unit in &script.units {
-        for gone in gone(script, unit) {
-            let home = gone.table.database_or(unit.database.as_deref());
+    for unit in &file.units {
+        for removed in removed(file, unit) {
+            let home = removed.table.database_or(unit.database.as_deref());
             // Where the file does not say in which database it is, it may be in any.
             let places: Vec<&str> =
                 home.map_or_else(|| databases.iter().copied().chain([""]).collect(), |home| vec![home]);
-            let table = |database: &&str| lower(&TableName::new(*database, &gone.table.name.value));
-            let wanted: Vec<Wanted> = places.iter().map(|place| gone.thing(&table(place))).collect();
+            let table = |database: &&str| lower(&TableName::new(*database, &removed.table.name.value));
+            let wanted: Vec<Wanted> = places.iter().map(|place| removed.thing(&table(place))).collect();
             let mut known = Known::new();
             if let Some(before) = &unit.before {
                 let columns: BTreeSet<String> =
@@ -53,19 +53,19 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             };
             let message = format!(
                 "{uses} {}: `{}` ({} times{last}, {}).{more}",
-                gone.named(unit),
+                removed.named(unit),
                 first.text,
                 first.count,
                 first.source
             );
-            sink.report(gone.place, message)
+            sink.report(removed.place, message)
                 .severity(severity)
                 .help("First release an application that does not use it. `schema uses NAME` asks the cluster.");
         }
     }
 }
 
-impl Gone<'_> {
+impl Removed<'_> {
     fn thing(&self, table: &TableName) -> Wanted {
         let thing = match self.member {
             None => Thing::Table(table.clone()),
@@ -82,14 +82,14 @@ impl Gone<'_> {
 }
 
 /// What a statement takes away that was there before the file, and that no later statement gives back.
-fn gone<'u>(script: &Script<'_>, unit: &'u Unit<'_>) -> Vec<Gone<'u>> {
-    let stays = |name: &ObjectName| script.is_new(unit, name) || script.is_made_again(unit, name);
-    let table = |table: &'u ObjectName, place: Range<usize>| Gone { place, table, member: None };
+fn removed<'u>(file: &ParsedFile<'_>, unit: &'u Unit<'_>) -> Vec<Removed<'u>> {
+    let stays = |name: &ObjectName| file.is_new(unit, name) || file.is_made_again(unit, name);
+    let table = |table: &'u ObjectName, place: Range<usize>| Removed { place, table, member: None };
     match &unit.ast.body {
-        Body::AlterTable(alter) if !script.is_new(unit, &alter.table) => {
+        Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => {
             let moved = |name: &Ident| {
-                script.column_before(unit, Deed::MakesColumn, &alter.table, &name.value)
-                    || script.column_after(unit, Deed::MakesColumn, &alter.table, &name.value)
+                file.column_before(unit, NameChange::MakesColumn, &alter.table, &name.value)
+                    || file.column_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
             };
             let clauses = alter.clauses.iter().filter_map(|clause| {
                 let member = match &clause.operation {
@@ -101,16 +101,16 @@ fn gone<'u>(script: &Script<'_>, unit: &'u Unit<'_>) -> Vec<Gone<'u>> {
                         Some(("column", old))
                     }
                     Operation::DropKey { name, .. } | Operation::RenameKey { from: name, .. } => Some(("index", name)),
-                    Operation::RenameTable(_) if !script.is_made_again(unit, &alter.table) => None,
+                    Operation::RenameTable(_) if !file.is_made_again(unit, &alter.table) => None,
                     _ => return None,
                 };
-                Some(Gone { place: unit.range(clause.span), table: &alter.table, member })
+                Some(Removed { place: unit.range(clause.span), table: &alter.table, member })
             });
             clauses.collect()
         }
         Body::DropIndex(drop) => {
-            let of = unit.ast.objects.first().filter(|table| !script.is_new(unit, table));
-            of.map(|table| Gone { place: unit.head(), table, member: Some(("index", &drop.name)) })
+            let of = unit.ast.objects.first().filter(|table| !file.is_new(unit, table));
+            of.map(|table| Removed { place: unit.head(), table, member: Some(("index", &drop.name)) })
                 .into_iter()
                 .collect()
         }

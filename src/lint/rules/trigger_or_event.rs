@@ -1,14 +1,14 @@
 //! Triggers and events.
 
 use crate::ddl::ast::Kind;
-use crate::lint::{Deed, Group, Rule, Script, Severity, Sink};
+use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("trigger-or-event", Group::Galera, Severity::Info)
     .page(include_str!("../../../docs/rules/trigger-or-event.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         match unit.ast.kind {
             Kind::CreateEvent => {
                 let tokens = unit.tokens();
@@ -23,7 +23,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
             Kind::CreateTrigger => {
                 let Some(name) = unit.ast.objects.first() else { continue };
-                if script.done_before(unit, Deed::DropsTrigger, &name.name) {
+                if file.done_before(unit, NameChange::DropsTrigger, &name.name) {
                     let message = format!(
                         "Between DROP TRIGGER and this statement rows are written without {}.",
                         unit.quoted(name)

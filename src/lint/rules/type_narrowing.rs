@@ -2,19 +2,19 @@
 
 use crate::ddl::model::{ColumnType, bytes_per_character};
 use crate::ddl::{Fit, fit};
-use crate::lint::{Deed, Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("type-narrowing", Group::Data, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/type-narrowing.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Some((old, column)) = clause.operation.redefined() else { continue };
         // NULL fits into every type.
-        if script.column_after(unit, Deed::DropsColumn, &alter.table, &column.name.value)
-            || script.holds_nulls(unit, &alter.table, old)
+        if file.column_after(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
+            || file.holds_nulls(unit, &alter.table, old)
         {
             continue;
         }
@@ -27,7 +27,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         let fit = fit(&before.data_type, &after.data_type);
         if !members && fit != Fit::Whole {
             let codes = ["too-long", "out-of-range"];
-            let question = codes.iter().find_map(|code| script.ask(unit, Some(clause), code));
+            let question = codes.iter().find_map(|code| file.ask(unit, Some(clause), code));
             if let Some((from, to)) = only_longer(&before.data_type, &after.data_type) {
                 let message = format!(
                     "Letters of `{}` of {} may take more bytes in {to} than in {from}: the statement fails if a value no longer \
@@ -43,7 +43,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 continue;
             }
             let wait =
-                script.wait_text(unit, "The server copies the table first, while every write of the cluster waits.");
+                file.wait_text(unit, "The server copies the table first, while every write of the cluster waits.");
             // If the types print the same, their character sets differ.
             let (old_type, new_type) = (&before.data_type, &after.data_type);
             let same = old_type.to_string() == new_type.to_string() && old_type.charset != new_type.charset;
@@ -66,7 +66,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 called(new_type)
             );
             sink.report(unit.range(column.data_type.span), message)
-                .tells(Problem::Stall)
+                .mentions(Problem::Stall)
                 .column(&old.value)
                 .help("Add a new column and move the values in batches, or make sure that all values fit.")
                 .asks(question.filter(|_| !numbered));

@@ -3,7 +3,7 @@
 use super::non_innodb_engine::is_local;
 use crate::ddl::ast::Ident;
 use crate::ddl::knowledge::features;
-use crate::lint::{Group, Problem, Reach, Rule, Script, Severity, Sink, Verb};
+use crate::lint::{DmlKind, Group, ParsedFile, Problem, Reach, Rule, Severity, Sink};
 use crate::plan::thousands;
 
 pub(super) const RULE: Rule = Rule::new("unbatched-dml", Group::Data, Severity::Warning)
@@ -19,8 +19,8 @@ const MANY_ROWS: u64 = 1_000_000;
 /// Databases of the server's own, whose tables are small.
 const SMALL: &[&str] = &["information_schema", "mysql", "performance_schema", "sys"];
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         if let Some(table) = unit.loaded() {
             let text = format!(
                 "{} gets as many rows as the file has in one write set. While the other nodes apply it, flow control stops all writers. \
@@ -32,17 +32,17 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             sink.report(unit.up_to(table.span()), text).severity(Severity::Info).help(help);
         }
         let Some(dml) = unit.dml() else { continue };
-        let holds = |table: &_, name: &Ident, value: Option<&str>| script.began_with(unit, table, name, value);
+        let holds = |table: &_, name: &Ident, value: Option<&str>| file.began_with(unit, table, name, value);
         let Some((reach, tables)) = unit.reach(dml, &holds) else { continue };
         // Rows of such a table are in no write set.
         if unit.before.as_deref().is_some_and(is_local) {
             continue;
         }
         // What is read decides how much an INSERT writes, also into a table that is new.
-        let old = |table| !script.is_new(unit, table) && !script.has_few_rows(unit, table);
+        let old = |table| !file.is_new(unit, table) && !file.has_few_rows(unit, table);
         let matters = match dml.verb {
-            Verb::Insert => tables.iter().any(old),
-            Verb::Update | Verb::Delete => old(&dml.table),
+            DmlKind::Insert => tables.iter().any(old),
+            DmlKind::Update | DmlKind::Delete => old(&dml.table),
         };
         let small = |table: &crate::ddl::ast::ObjectName| {
             table.name.value.eq_ignore_ascii_case("dual")
@@ -51,12 +51,12 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         if reach == Reach::Some || !matters || tables.iter().all(small) || dml.keeps_version(unit) {
             continue;
         }
-        if script.changes_nothing(unit)
+        if file.changes_nothing(unit)
             || features(&unit.ast, unit.sql, unit.dialect).iter().any(|feature| feature.since.is_none())
         {
             continue;
         }
-        let sizes = tables.iter().map(|table| script.context.size(table, unit.database.as_deref()));
+        let sizes = tables.iter().map(|table| file.context.size(table, unit.database.as_deref()));
         let rows = sizes.map(|size| size.map(|size| size.rows)).collect::<Option<Vec<u64>>>();
         let rows = rows.and_then(|rows| rows.into_iter().max());
         if rows.is_some_and(|rows| rows <= FEW_ROWS) {
@@ -64,23 +64,23 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         }
         let severity = match (reach, rows) {
             (Reach::All, Some(rows)) if rows >= MANY_ROWS => Severity::Error,
-            (_, None) if tables.iter().all(|table| script.is_listed(table)) => Severity::Info,
+            (_, None) if tables.iter().all(|table| file.is_listed(table)) => Severity::Info,
             (Reach::All, _) | (_, Some(_)) => Severity::Warning,
             _ => Severity::Info,
         };
         let table = unit.quoted(&dml.table);
         let does = match (dml.verb, reach) {
-            (Verb::Insert, _) => format!("{table} gets as many rows as the query finds"),
-            (Verb::Update, Reach::All) if tables.len() > 1 => {
+            (DmlKind::Insert, _) => format!("{table} gets as many rows as the query finds"),
+            (DmlKind::Update, Reach::All) if tables.len() > 1 => {
                 format!("Every row of {table} that has a match is changed")
             }
-            (Verb::Update, Reach::All) => format!("Every row of {table} is changed"),
-            (Verb::Update, _) => format!("Perhaps most rows of {table} are changed"),
-            (Verb::Delete, Reach::All) if tables.len() > 1 => {
+            (DmlKind::Update, Reach::All) => format!("Every row of {table} is changed"),
+            (DmlKind::Update, _) => format!("Perhaps most rows of {table} are changed"),
+            (DmlKind::Delete, Reach::All) if tables.len() > 1 => {
                 format!("Every row of {table} that has a match is deleted")
             }
-            (Verb::Delete, Reach::All) => format!("Every row of {table} is deleted"),
-            (Verb::Delete, _) => format!("Every row of {table} that fits the condition is deleted"),
+            (DmlKind::Delete, Reach::All) => format!("Every row of {table} is deleted"),
+            (DmlKind::Delete, _) => format!("Every row of {table} that fits the condition is deleted"),
         };
         let size = match rows {
             Some(rows) => format!(" There may be {} of them.", thousands(rows)),
@@ -91,7 +91,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
         sink.report(unit.up_to(dml.table.span()), message)
             .severity(severity)
             // Batches cannot stay in the file.
-            .tells(Problem::HalfDone)
+            .mentions(Problem::HalfDone)
             .help("Go along the primary key in batches of some thousand rows, each in a transaction of its own.");
     }
 }

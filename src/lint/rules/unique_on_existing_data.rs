@@ -7,7 +7,7 @@ use crate::ddl::ast::{Body, Clause, ColumnKey, Ident, KeyType, ObjectName, Opera
 use crate::ddl::model::same_name;
 use crate::lint::clauses::{adds_primary_key, defined_column};
 use crate::lint::unit::{Unit, quoted};
-use crate::lint::{Deed, Group, Problem, Question, Rule, Script, Severity, Sink};
+use crate::lint::{DataQuery, Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::{Span, quote_name};
 
 pub(super) const RULE: Rule = Rule::new("unique-on-existing-data", Group::Data, Severity::Warning)
@@ -15,29 +15,29 @@ pub(super) const RULE: Rule = Rule::new("unique-on-existing-data", Group::Data, 
     .check(check);
 
 /// A key that allows no duplicates.
-struct Unique<'a> {
+struct AddedKey<'a> {
     table: &'a ObjectName,
     clause: Option<&'a Clause>,
     span: Span,
     columns: Vec<&'a Ident>,
 }
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         for key in added(unit) {
-            if !script.is_new(unit, key.table) {
-                report(script, unit, &key, sink);
+            if !file.is_new(unit, key.table) {
+                report(file, unit, &key, sink);
             }
         }
     }
 }
 
-fn added<'u>(unit: &'u Unit<'_>) -> Vec<Unique<'u>> {
+fn added<'u>(unit: &'u Unit<'_>) -> Vec<AddedKey<'u>> {
     let unique = |key_type| matches!(key_type, KeyType::Unique | KeyType::Primary);
     match &unit.ast.body {
         Body::CreateIndex(create) if unique(create.key.key_type) => {
             let columns = create.key.parts.iter().map(|part| &part.column).collect();
-            vec![Unique { table: &create.table, clause: None, span: create.key.span, columns }]
+            vec![AddedKey { table: &create.table, clause: None, span: create.key.span, columns }]
         }
         Body::AlterTable(alter) => {
             let of = |clause: &'u Clause| {
@@ -51,7 +51,7 @@ fn added<'u>(unit: &'u Unit<'_>) -> Vec<Unique<'u>> {
                         (column.span, vec![&column.name])
                     }
                 };
-                Some(Unique { table: &alter.table, clause: Some(clause), span, columns })
+                Some(AddedKey { table: &alter.table, clause: Some(clause), span, columns })
             };
             alter.clauses.iter().filter_map(of).collect()
         }
@@ -59,15 +59,15 @@ fn added<'u>(unit: &'u Unit<'_>) -> Vec<Unique<'u>> {
     }
 }
 
-fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sink) {
-    let Some(question) = script.ask(unit, key.clause, "duplicates") else { return };
+fn report(file: &ParsedFile<'_>, unit: &Unit<'_>, key: &AddedKey<'_>, sink: &mut Sink) {
+    let Some(question) = file.ask(unit, key.clause, "duplicates") else { return };
     let table = unit.quoted(key.table);
     let columns: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
     let columns = columns.join(", ");
     // A primary key makes its columns NOT NULL.
     let is_primary = key.clause.is_some_and(|clause| adds_primary_key(&clause.operation));
-    let mut nulls = is_primary.then(|| script.ask(unit, key.clause, "nulls")).flatten();
-    if let Some(Question { sql: sql @ None, .. }) = &mut nulls {
+    let mut nulls = is_primary.then(|| file.ask(unit, key.clause, "nulls")).flatten();
+    if let Some(DataQuery { sql: sql @ None, .. }) = &mut nulls {
         let empty: Vec<String> =
             key.columns.iter().map(|column| format!("{} IS NULL", quote_name(&column.value))).collect();
         let table = key.table.span().of(unit.sql);
@@ -84,14 +84,14 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
         let unless = "They cannot if today's primary key has no other columns.";
         (Severity::Info, format!("The statement fails if two rows of {table} agree in ({columns}). {unless}"))
     } else {
-        let wait = script.wait(unit).map_or(String::new(), |wait| {
-            let work = match script.cost(unit).map(|cost| cost.moves) {
+        let wait = file.wait(unit).map_or(String::new(), |wait| {
+            let work = match file.cost(unit).map(|cost| cost.moves) {
                 Some(Moves::Rows) => "rebuilds the table",
                 _ => "reads the table and builds an index",
             };
             format!(
                 " To find out, the server {work} while every write of the cluster waits.{} {wait}",
-                or_copies(script, unit)
+                or_copies(file, unit)
             )
         });
         let unless = replaces(unit, key).map_or(String::new(), |name| {
@@ -105,9 +105,10 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     };
     let mut questions: Vec<_> = [Some(question), nulls].into_iter().flatten().collect();
     // Between two files the table would have no primary key.
-    let again = is_primary && script.done_before(unit, Deed::DropsPrimaryKey, &key.table.name);
+    let again = is_primary && file.done_before(unit, NameChange::DropsPrimaryKey, &key.table.name);
     questions.iter_mut().for_each(|question| question.late &= !again);
-    if again && key.columns.iter().any(|column| script.column_before(unit, Deed::MakesColumn, key.table, &column.value))
+    if again
+        && key.columns.iter().any(|column| file.column_before(unit, NameChange::MakesColumn, key.table, &column.value))
     {
         // Before the file the column is not there to be asked.
         questions.clear();
@@ -115,18 +116,18 @@ fn report(script: &Script<'_>, unit: &Unit<'_>, key: &Unique<'_>, sink: &mut Sin
     let mut draft = sink.report(unit.range(key.span), message).severity(severity).asks(questions);
     // What is unlikely does not speak for the time that the statement takes.
     if !widens {
-        draft = draft.tells(Problem::Stall);
+        draft = draft.mentions(Problem::Stall);
     }
     if ignore {
         draft.about(Problem::Misfits);
     } else if again {
         draft.help("Write DROP PRIMARY KEY and ADD PRIMARY KEY into one ALTER TABLE: the table is then rebuilt once, and never without a key.")
-            .instead(with_key_dropped(script, unit));
+            .instead(with_key_dropped(file, unit));
     }
 }
 
 /// The key that the statement drops and makes again, where its current form is unknown.
-fn replaces<'u>(unit: &Unit<'_>, key: &Unique<'u>) -> Option<&'u Ident> {
+fn replaces<'u>(unit: &Unit<'_>, key: &AddedKey<'u>) -> Option<&'u Ident> {
     let Operation::AddKey(new) = &key.clause?.operation else { return None };
     let name = new.written_name().filter(|_| unit.before.is_none())?;
     let drops = |operation: &Operation| matches!(operation, Operation::DropKey { name: old, .. } if same_name(&old.value, &name.value));

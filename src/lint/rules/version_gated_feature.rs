@@ -4,7 +4,7 @@ use super::known_server_bug::named;
 use crate::ddl::ast::{Body, KeyDef, Operation};
 use crate::ddl::knowledge::{Feature, features};
 use crate::lint::context::OLDEST;
-use crate::lint::{Group, Rule, Script, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("version-gated-feature", Group::Migration, Severity::Error)
@@ -18,8 +18,8 @@ const STABLE: u16 = 4;
 /// The first version that keeps an index in the order that DESC asks for.
 const DESCENDING: ServerVersion = ServerVersion::new(10, 8, 0);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for unit in &script.units {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in &file.units {
         for Feature { span, name, since, instead } in features(&unit.ast, unit.sql, unit.dialect) {
             let range = unit.range(span);
             let Some(since) = since else {
@@ -29,7 +29,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 }
                 continue;
             };
-            match script.context.version {
+            match file.context.version {
                 // The exact release of the series was not given; some releases lack features that were added late.
                 Some(version) if version.is_series() && version.series() == since.series() && since.patch <= STABLE => {
                 }
@@ -54,7 +54,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 _ => {}
             }
         }
-        let old = script.context.version.is_some_and(|version| version.series() < DESCENDING.series());
+        let old = file.context.version.is_some_and(|version| version.series() < DESCENDING.series());
         if let Some(part) = keys(unit).flat_map(|key| &key.parts).find(|part| part.descending).filter(|_| old) {
             // No server fails on it.
             sink.report(unit.range(part.span), format!("DESC has no effect in an index before MariaDB {DESCENDING}."))

@@ -4,21 +4,21 @@ use crate::ddl::ast::{AlterTable, ColumnDef, ColumnKey, DefaultValue, Operation}
 use crate::ddl::{own_values, reads_fraction};
 use crate::lint::clauses::{adds_primary_key, drops_primary_key};
 use crate::lint::unit::quoted;
-use crate::lint::{Group, Problem, Rule, Script, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::Span;
 
 pub(super) const RULE: Rule = Rule::new("volatile-default", Group::Data, Severity::Error)
     .page(include_str!("../../../docs/rules/volatile-default.md"))
     .check(check);
 
-fn check(script: &Script<'_>, sink: &mut Sink) {
-    for (unit, alter, clause) in script.clauses() {
+fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for (unit, alter, clause) in file.clauses() {
         let Operation::AddColumn { column, .. } = &clause.operation else { continue };
         let name = quoted(&column.name);
         let table = unit.quoted(&alter.table);
         let own = || own_values(&unit.ast, unit.sql, unit.before.as_ref()?, unit.after.as_ref()?, unit.dialect);
         let differs = |sink: &mut Sink, span: Span, severity: Severity| {
-            let wait = script.wait_text(unit, "For this the table is rebuilt while every write of the cluster waits.");
+            let wait = file.wait_text(unit, "For this the table is rebuilt while every write of the cluster waits.");
             let instead = own().and_then(|own| own.instead);
             let message = format!(
                 "Each node computes {name} for the existing rows of {table} by itself, so the rows differ from node to node, and \
@@ -26,7 +26,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             );
             sink.report(unit.range(span), message)
                 .severity(severity)
-                .tells(Problem::Stall)
+                .mentions(Problem::Stall)
                 .help("Run it with `schema apply`, which gives all nodes the same values, or in these steps.")
                 .instead(instead.map(|alike| alike.statements.join(";\n") + ";"));
         };
@@ -37,7 +37,7 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
                 differs(sink, expr.span, Severity::Warning);
             }
             // In total order isolation every node takes the time of the statement, in whole seconds.
-            Some(DefaultValue::Now(_)) if script.wait(unit).is_none() => {}
+            Some(DefaultValue::Now(_)) if file.wait(unit).is_none() => {}
             Some(DefaultValue::Now(expr)) => {
                 let message = format!(
                     "Existing rows of {table} get the time of the change in {name}. If the change rolls node by node, each node \
@@ -54,14 +54,17 @@ fn check(script: &Script<'_>, sink: &mut Sink) {
             }
             _ if column.auto_increment && own().is_some() => differs(sink, column.span, Severity::Error),
             _ if column.auto_increment && unit.before.is_none() && makes_the_first_key(alter, column) => {
-                let wait = script.wait(unit).map_or(String::new(), |wait| format!(" {wait}"));
+                let wait = file.wait(unit).map_or(String::new(), |wait| format!(" {wait}"));
                 let text = format!(
                     "{table} has no primary key yet. Unless a unique key over NOT NULL columns orders its rows, each node gives them the \
                      numbers of {name} in another order, and nothing reports it. Every write of the cluster waits while the table is \
                      rebuilt.{wait}"
                 );
                 let help = "Run it with `schema apply`, which gives all nodes the same numbers.";
-                sink.report(unit.range(column.span), text).severity(Severity::Warning).tells(Problem::Stall).help(help);
+                sink.report(unit.range(column.span), text)
+                    .severity(Severity::Warning)
+                    .mentions(Problem::Stall)
+                    .help(help);
             }
             _ => {}
         }

@@ -12,7 +12,7 @@ use crate::migration::Direction;
 
 /// Something done to a name that matters to statements before or after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Deed {
+pub enum NameChange {
     /// From here on a table has the name.
     MakesTable,
     /// From here on a view has the name.
@@ -45,83 +45,84 @@ pub(super) fn column(table: &ObjectName, column: &str) -> String {
 
 /// Names are compared without case and without their database: a rule rather keeps silent once too often.
 #[derive(Debug, Default)]
-pub(super) struct Deeds {
+pub(super) struct NameChanges {
     /// The numbers of the first and the last statement that does it, of each way.
-    places: HashMap<(Deed, Direction, String), (usize, usize)>,
+    places: HashMap<(NameChange, Direction, String), (usize, usize)>,
     /// Columns that hold NULL in every row since another piece of the same migration.
     nulls: HashSet<String>,
     /// Columns that another piece has made without a value, and filled.
     filled: HashSet<String>,
 }
 
-impl Deeds {
-    /// The deeds of a file that comes right after others of the same migration.
+impl NameChanges {
+    /// The changes of a file that comes right after others of the same migration.
     pub(super) fn in_piece(nulls: &HashSet<String>, filled: &HashSet<String>) -> Self {
         Self { places: HashMap::default(), nulls: nulls.clone(), filled: filled.clone() }
     }
 
     /// The columns that hold NULL in every row after the way up, unless rows were written. In lower case, see [`column`].
     pub(super) fn nulls(&self) -> HashSet<String> {
-        let made = self.places.keys().filter(|(deed, way, _)| (*deed, *way) == (Deed::MakesNulls, Direction::Up));
+        let made =
+            self.places.keys().filter(|(change, way, _)| (*change, *way) == (NameChange::MakesNulls, Direction::Up));
         made.map(|(.., name)| name).chain(&self.nulls).filter(|name| !self.ends_nulls(name)).cloned().collect()
     }
 
     /// Whether a statement on the way up drops the column or gives it a definition without NULL.
     pub(super) fn ends_nulls(&self, name: &str) -> bool {
-        [Deed::FillsNulls, Deed::DropsColumn]
+        [NameChange::FillsNulls, NameChange::DropsColumn]
             .into_iter()
-            .any(|deed| self.places.contains_key(&(deed, Direction::Up, name.to_owned())))
+            .any(|change| self.places.contains_key(&(change, Direction::Up, name.to_owned())))
     }
 
     /// Whether the migration has added the column without a value, and perhaps filled it since.
     pub(super) fn began_empty(&self, name: &str, moment: Moment) -> bool {
-        self.before(Deed::MakesNulls, name, moment)
+        self.before(NameChange::MakesNulls, name, moment)
             || moment.direction == Direction::Up && self.filled.contains(&name.to_lowercase())
     }
 
     /// Whether a statement before this moment does it, on the same way.
-    pub(super) fn before(&self, deed: Deed, name: &str, moment: Moment) -> bool {
-        self.place(deed, name, moment).is_some_and(|(first, _)| first < moment.statement)
-            || deed == Deed::MakesNulls
+    pub(super) fn before(&self, change: NameChange, name: &str, moment: Moment) -> bool {
+        self.place(change, name, moment).is_some_and(|(first, _)| first < moment.statement)
+            || change == NameChange::MakesNulls
                 && moment.direction == Direction::Up
                 && self.nulls.contains(&name.to_lowercase())
     }
 
     /// Whether a statement after this moment does it, on the same way.
-    pub(super) fn after(&self, deed: Deed, name: &str, moment: Moment) -> bool {
-        self.place(deed, name, moment).is_some_and(|(_, last)| last > moment.statement)
+    pub(super) fn after(&self, change: NameChange, name: &str, moment: Moment) -> bool {
+        self.place(change, name, moment).is_some_and(|(_, last)| last > moment.statement)
     }
 
     /// The number of the statement that does it last, where that stands before this moment.
-    pub(super) fn last_before(&self, deed: Deed, name: &str, moment: Moment) -> Option<usize> {
-        self.place(deed, name, moment).map(|(_, last)| last).filter(|last| *last < moment.statement)
+    pub(super) fn last_before(&self, change: NameChange, name: &str, moment: Moment) -> Option<usize> {
+        self.place(change, name, moment).map(|(_, last)| last).filter(|last| *last < moment.statement)
     }
 
-    fn place(&self, deed: Deed, name: &str, moment: Moment) -> Option<(usize, usize)> {
-        self.places.get(&(deed, moment.direction, name.to_lowercase())).copied()
+    fn place(&self, change: NameChange, name: &str, moment: Moment) -> Option<(usize, usize)> {
+        self.places.get(&(change, moment.direction, name.to_lowercase())).copied()
     }
 
-    fn note(&mut self, deed: Deed, name: &str, moment: Moment) {
-        let place = self.places.entry((deed, moment.direction, name.to_lowercase()));
+    fn note(&mut self, change: NameChange, name: &str, moment: Moment) {
+        let place = self.places.entry((change, moment.direction, name.to_lowercase()));
         place.or_insert((moment.statement, moment.statement)).1 = moment.statement;
     }
 
     /// Notes what a statement does.
     pub(super) fn apply(&mut self, statement: &Statement, moment: Moment) {
         match &statement.body {
-            Body::CreateTable(create) => self.note(Deed::MakesTable, &create.table.name.value, moment),
-            Body::View(view) => self.note(Deed::MakesView, &view.view.name.value, moment),
+            Body::CreateTable(create) => self.note(NameChange::MakesTable, &create.table.name.value, moment),
+            Body::View(view) => self.note(NameChange::MakesView, &view.view.name.value, moment),
             Body::RenameTable { renames, .. } => {
                 for rename in renames {
-                    self.note(Deed::MakesTable, &rename.to.name.value, moment);
+                    self.note(NameChange::MakesTable, &rename.to.name.value, moment);
                 }
             }
             Body::CreateIndex(create) if create.key.key_type == KeyType::Unique => {
-                self.note(Deed::GivesKey, &create.table.name.value, moment);
+                self.note(NameChange::GivesKey, &create.table.name.value, moment);
             }
             Body::AlterTable(alter) => {
                 if alter.operations().any(may_give_key) {
-                    self.note(Deed::GivesKey, &alter.table.name.value, moment);
+                    self.note(NameChange::GivesKey, &alter.table.name.value, moment);
                 }
                 for operation in alter.operations() {
                     self.clause(&alter.table, operation, moment);
@@ -129,19 +130,19 @@ impl Deeds {
             }
             Body::Opaque => {
                 for object in &statement.objects {
-                    self.note(Deed::GivesKey, &object.name.value, moment);
+                    self.note(NameChange::GivesKey, &object.name.value, moment);
                 }
             }
             _ => {}
         }
         if statement.kind.name().starts_with("drop_") {
             for object in &statement.objects {
-                self.note(Deed::Drops, &object.name.value, moment);
+                self.note(NameChange::Drops, &object.name.value, moment);
                 if statement.kind == Kind::DropTrigger {
-                    self.note(Deed::DropsTrigger, &object.name.value, moment);
+                    self.note(NameChange::DropsTrigger, &object.name.value, moment);
                 }
                 if statement.kind == Kind::DropTable {
-                    self.note(Deed::GivesKey, &object.name.value, moment);
+                    self.note(NameChange::GivesKey, &object.name.value, moment);
                 }
             }
         }
@@ -152,25 +153,25 @@ impl Deeds {
             Operation::ModifyColumn { column: changed, .. } | Operation::ChangeColumn { column: changed, .. }
                 if !holds_nulls(changed) =>
             {
-                self.note(Deed::FillsNulls, &column(table, &changed.name.value), moment);
+                self.note(NameChange::FillsNulls, &column(table, &changed.name.value), moment);
             }
-            Operation::DropPrimaryKey { .. } => self.note(Deed::DropsPrimaryKey, &table.name.value, moment),
+            Operation::DropPrimaryKey { .. } => self.note(NameChange::DropsPrimaryKey, &table.name.value, moment),
             Operation::AddKey(key) if key.key_type == KeyType::Primary => {
-                self.note(Deed::AddsPrimaryKey, &table.name.value, moment);
+                self.note(NameChange::AddsPrimaryKey, &table.name.value, moment);
                 for part in &key.parts {
-                    self.note(Deed::FillsNulls, &column(table, &part.column.value), moment);
+                    self.note(NameChange::FillsNulls, &column(table, &part.column.value), moment);
                 }
             }
             _ => {}
         }
         let (drops, makes) = match operation {
-            Operation::RenameTable(to) => return self.note(Deed::MakesTable, &to.name.value, moment),
+            Operation::RenameTable(to) => return self.note(NameChange::MakesTable, &to.name.value, moment),
             Operation::AddColumn { column: added, if_not_exists, .. } => {
                 if holds_nulls(added) {
-                    self.note(Deed::MakesNulls, &column(table, &added.name.value), moment);
+                    self.note(NameChange::MakesNulls, &column(table, &added.name.value), moment);
                 }
                 if *if_not_exists {
-                    self.note(Deed::FillsNulls, &column(table, &added.name.value), moment);
+                    self.note(NameChange::FillsNulls, &column(table, &added.name.value), moment);
                 }
                 (None, Some(&added.name))
             }
@@ -181,9 +182,9 @@ impl Deeds {
             }
             _ => return,
         };
-        for (deed, name) in [(Deed::DropsColumn, drops), (Deed::MakesColumn, makes)] {
+        for (change, name) in [(NameChange::DropsColumn, drops), (NameChange::MakesColumn, makes)] {
             if let Some(name) = name {
-                self.note(deed, &column(table, &name.value), moment);
+                self.note(change, &column(table, &name.value), moment);
             }
         }
     }

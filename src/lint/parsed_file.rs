@@ -7,19 +7,19 @@ use std::sync::Arc;
 
 use foldhash::{HashMap, HashSet};
 
-use super::ask::{Question, ask};
+use super::ask::{DataQuery, ask};
 use super::clauses::{adds_column, adds_primary_key, drops_primary_key, names_charset};
 use super::context::Context;
-use super::cost::{Cheaper, Cost, cost};
-use super::deeds::{Deed, Deeds, column};
+use super::cost::{Cheaper, StatementCost, cost};
 use super::dml::names_a_version;
 use super::finding::Edit;
-use super::history::{Course, Followed, History};
-use super::inner::{By, Runs, Texts, with_inner};
+use super::history::{FileHistory, History, TableEffect};
+use super::inner::{By, Executed, Texts, with_inner};
 use super::listed;
+use super::name_changes::{NameChange, NameChanges, column};
 use super::stats::TableSize;
-use super::tables::{Moment, Tables};
-use super::unit::{Unit, Verb};
+use super::tables::{Moment, NewTables};
+use super::unit::{DmlKind, Unit};
 use super::wait::Wait;
 use crate::ddl::ast::{
     AlterTable, Body, Class, Clause, ForeignKeyDef, Ident, KeyDef, KeyType, Kind, ObjectName, Operation, Scope,
@@ -32,11 +32,11 @@ use crate::plan::{Job, forbids_duplicates};
 use crate::sql;
 
 /// Waits until the files before have been followed, and gives the tables that they leave to what it is given. Called once.
-pub type Turn<'t> = &'t mut dyn FnMut(&mut dyn FnMut(&mut History));
+pub type HistoryAccess<'t> = &'t mut dyn FnMut(&mut dyn FnMut(&mut History));
 
 /// A file, read once for all rules.
 #[derive(Debug)]
-pub struct Script<'a> {
+pub struct ParsedFile<'a> {
     /// The path, with `/` between its parts.
     pub path: &'a str,
     /// The text as it was read.
@@ -51,8 +51,8 @@ pub struct Script<'a> {
     pub(super) may_block_instant: bool,
     /// No file of its history has run before it.
     pub(super) is_first: bool,
-    tables: Tables,
-    deeds: Deeds,
+    tables: NewTables,
+    name_changes: NameChanges,
     /// Tables, in lower case, that get no other rows from the files than those that they write out; of those that the file names.
     listed: HashSet<String>,
     /// Tables, in lower case, that an earlier piece of the same migration has emptied.
@@ -83,15 +83,20 @@ struct Places {
     inner: Vec<usize>,
 }
 
-impl<'a> Script<'a> {
+impl<'a> ParsedFile<'a> {
     /// Reads the statements of a file, those of both ways. `texts` keeps what the statements put together; `turn` has the tables
     /// that the files before leave.
-    pub(super) fn read(migration: &'a Migration<'a>, context: &'a Context, texts: &'a Texts, turn: Turn<'_>) -> Self {
+    pub(super) fn read(
+        migration: &'a Migration<'a>,
+        context: &'a Context,
+        texts: &'a Texts,
+        turn: HistoryAccess<'_>,
+    ) -> Self {
         let statements = migration.script().statements();
         let ours = statements.filter(|statement| migration.direction(statement.offset) != Direction::Elsewhere);
-        let read = |statement: Runs<'a>| (ddl::parse(statement.text, statement.dialect), statement);
-        let mut statements: Vec<(Statement, Runs<'a>)> = with_inner(ours, texts).into_iter().map(read).collect();
-        let mut parts = (Vec::new(), Tables::default(), Deeds::default());
+        let read = |statement: Executed<'a>| (ddl::parse(statement.text, statement.dialect), statement);
+        let mut statements: Vec<(Statement, Executed<'a>)> = with_inner(ours, texts).into_iter().map(read).collect();
+        let mut parts = (Vec::new(), NewTables::default(), NameChanges::default());
         // Others may wait for their turn, so nothing is done in it that can be done before or after it.
         let (mut may_block_instant, mut is_first) = (true, true);
         let mut listed = listed::names(&statements);
@@ -104,12 +109,12 @@ impl<'a> Script<'a> {
             }
             listed = history.listed.among(std::mem::take(&mut listed));
             is_first = history.is_empty();
-            let mut course = Course::new(migration.path, context, history);
-            emptied.clone_from(&course.history.piece.emptied);
-            parts = follow(migration, context, std::mem::take(&mut statements), &mut course);
-            may_block_instant = course.history.may_block_instant(context);
+            let mut file_history = FileHistory::new(migration.path, context, history);
+            emptied.clone_from(&file_history.history.piece.emptied);
+            parts = follow(migration, context, std::mem::take(&mut statements), &mut file_history);
+            may_block_instant = file_history.history.may_block_instant(context);
         });
-        let (units, tables, deeds) = parts;
+        let (units, tables, name_changes) = parts;
         let numbers = |inner: bool| (0..units.len()).filter(|at| (units[*at].by != By::Itself) == inner).collect();
         let mut places = Places { own: numbers(false), inner: numbers(true) };
         places.inner.sort_by_key(|at| units[*at].offset);
@@ -121,7 +126,7 @@ impl<'a> Script<'a> {
             context,
             units,
             tables,
-            deeds,
+            name_changes,
             listed,
             emptied,
             places,
@@ -207,7 +212,7 @@ impl<'a> Script<'a> {
                 let truncates = unit.ast.kind == Kind::TruncateTable;
                 let tables = if truncates { unit.ast.objects.clone() } else { unit.written() };
                 let empties = truncates || !tables.is_empty() && unit.deletes_all();
-                let copies = unit.dml().is_some_and(|dml| dml.verb == Verb::Insert && !unit.lists_rows(dml));
+                let copies = unit.dml().is_some_and(|dml| dml.verb == DmlKind::Insert && !unit.lists_rows(dml));
                 for table in tables {
                     let changes = rows.entry(table.name.value.to_lowercase()).or_default();
                     changes.push(RowChange { moment: unit.moment, empties, copies, columns: unit.assigned() });
@@ -218,33 +223,35 @@ impl<'a> Script<'a> {
     }
 
     /// Whether a statement before this one does that to the name.
-    pub(crate) fn done_before(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
-        self.deeds.before(deed, &name.value, unit.moment)
+    pub(crate) fn done_before(&self, unit: &Unit<'_>, change: NameChange, name: &Ident) -> bool {
+        self.name_changes.before(change, &name.value, unit.moment)
     }
 
     /// Whether a statement after this one does that to the name.
-    pub(crate) fn done_after(&self, unit: &Unit<'_>, deed: Deed, name: &Ident) -> bool {
-        self.deeds.after(deed, &name.value, unit.moment)
+    pub(crate) fn done_after(&self, unit: &Unit<'_>, change: NameChange, name: &Ident) -> bool {
+        self.name_changes.after(change, &name.value, unit.moment)
     }
 
     /// Whether a statement after this one makes a table or a view of that name.
     pub(super) fn is_made_again(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
-        [Deed::MakesTable, Deed::MakesView].into_iter().any(|deed| self.done_after(unit, deed, &table.name))
+        [NameChange::MakesTable, NameChange::MakesView]
+            .into_iter()
+            .any(|change| self.done_after(unit, change, &table.name))
     }
 
     /// Whether a statement before this one does that to the column.
-    pub(crate) fn column_before(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
-        self.deeds.before(deed, &column(table, name), unit.moment)
+    pub(crate) fn column_before(&self, unit: &Unit<'_>, change: NameChange, table: &ObjectName, name: &str) -> bool {
+        self.name_changes.before(change, &column(table, name), unit.moment)
     }
 
     /// Whether the migration has added the column without a value, and perhaps filled it since.
     pub(super) fn began_empty(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
-        self.deeds.began_empty(&column(table, &name.value), unit.moment)
+        self.name_changes.began_empty(&column(table, &name.value), unit.moment)
     }
 
     /// The number of the statement before this one that has made the column.
     pub(super) fn column_made(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> Option<usize> {
-        self.deeds.last_before(Deed::MakesColumn, &column(table, &name.value), unit.moment)
+        self.name_changes.last_before(NameChange::MakesColumn, &column(table, &name.value), unit.moment)
     }
 
     /// The number of the last statement before this one that changes rows of the table.
@@ -253,8 +260,8 @@ impl<'a> Script<'a> {
     }
 
     /// Whether a statement after this one does that to the column.
-    pub(crate) fn column_after(&self, unit: &Unit<'_>, deed: Deed, table: &ObjectName, name: &str) -> bool {
-        self.deeds.after(deed, &column(table, name), unit.moment)
+    pub(crate) fn column_after(&self, unit: &Unit<'_>, change: NameChange, table: &ObjectName, name: &str) -> bool {
+        self.name_changes.after(change, &column(table, name), unit.moment)
     }
 
     /// ALTER TABLE statements of tables that hold rows already.
@@ -277,7 +284,7 @@ impl<'a> Script<'a> {
     }
 
     /// What a statement costs on a table that holds rows; `None` where the notion does not apply.
-    pub fn cost<'u>(&self, unit: &'u Unit<'_>) -> Option<&'u Cost> {
+    pub fn cost<'u>(&self, unit: &'u Unit<'_>) -> Option<&'u StatementCost> {
         let cost = unit.cost.get_or_init(|| {
             let table = unit.ast.objects.first()?;
             let works = match &unit.ast.body {
@@ -314,7 +321,7 @@ impl<'a> Script<'a> {
         alter.operations().all(drops_primary_key)
             // Where a unique key takes its place, this statement is the expensive one.
             && unit.after.as_ref().is_none_or(|table| table.clustered_key().is_none())
-            && self.done_after(unit, Deed::AddsPrimaryKey, &alter.table.name)
+            && self.done_after(unit, NameChange::AddsPrimaryKey, &alter.table.name)
     }
 
     /// How long every write of the cluster waits for the statement; `None` where that is short, or nothing is known.
@@ -332,7 +339,7 @@ impl<'a> Script<'a> {
     }
 
     /// Which rows make the statement, or one clause of it, fail for that reason; `None` where none can.
-    pub fn ask(&self, unit: &Unit<'_>, clause: Option<&Clause>, code: &str) -> Option<Question> {
+    pub fn ask(&self, unit: &Unit<'_>, clause: Option<&Clause>, code: &str) -> Option<DataQuery> {
         // NULLs are no duplicates, need no parent, and satisfy a condition on them alone.
         let table = unit.ast.objects.first()?;
         let null = |name: &Ident| self.holds_nulls(unit, table, name);
@@ -353,7 +360,7 @@ impl<'a> Script<'a> {
         let mut question = ask(code, &unit.ast, clause, unit.sql, unit.known())?;
         let (columns, parent) = asked(clause, &unit.ast.body);
         let changed = self.changed(unit, table, &columns);
-        let makes = |column: &Ident| self.column_before(unit, Deed::MakesColumn, table, &column.value);
+        let makes = |column: &Ident| self.column_before(unit, NameChange::MakesColumn, table, &column.value);
         // What a key of before held had other columns than those that the file makes.
         let old: Vec<&Ident> = columns.iter().copied().filter(|column| !makes(column)).collect();
         let since = self.changed(unit, table, &old).map_or(0, |statement| statement + 1);
@@ -365,7 +372,7 @@ impl<'a> Script<'a> {
         }
         // The file makes what the question is about, or changes it.
         question.late = changed.is_some()
-            || self.done_before(unit, Deed::MakesTable, &table.name)
+            || self.done_before(unit, NameChange::MakesTable, &table.name)
             || columns.iter().any(|column| makes(column))
             || parent.is_some_and(|parent| self.changed(unit, parent, &[]).is_some() || self.is_new(unit, parent));
         let grows = !old.is_empty() && old.len() < columns.len();
@@ -397,7 +404,7 @@ impl<'a> Script<'a> {
             _ => key.is_some_and(|key| forbids_duplicates(before, after, key)),
         };
         // Another table may have had the name.
-        let renamed = self.done_before(unit, Deed::MakesTable, &table.name);
+        let renamed = self.done_before(unit, NameChange::MakesTable, &table.name);
         let same = |before: &&Arc<Table>| same_name(&before.name, &now.name) && before.database == now.database;
         held(now) || !renamed && states.filter_map(|other| other.before.as_ref()).filter(same).any(held)
     }
@@ -435,8 +442,8 @@ impl<'a> Script<'a> {
 
     /// Whether the file itself added the column before this statement, and it holds nothing but NULL.
     pub(crate) fn holds_nulls(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
-        self.column_before(unit, Deed::MakesNulls, table, &name.value)
-            && !self.column_before(unit, Deed::FillsNulls, table, &name.value)
+        self.column_before(unit, NameChange::MakesNulls, table, &name.value)
+            && !self.column_before(unit, NameChange::FillsNulls, table, &name.value)
             && !(self.writes_rows(table) && self.written_since(unit, table, name))
     }
 
@@ -496,7 +503,7 @@ impl<'a> Script<'a> {
         self.migration.script().comments()
     }
 
-    /// Every clause of [`Script::alters`].
+    /// Every clause of [`ParsedFile::alters`].
     pub fn clauses(&self) -> impl Iterator<Item = (&Unit<'a>, &AlterTable, &Clause)> {
         self.alters().flat_map(|(unit, alter)| alter.clauses.iter().map(move |clause| (unit, alter, clause)))
     }
@@ -546,11 +553,12 @@ fn had_parents(before: &Table, after: &Table, new: &ForeignKeyDef) -> bool {
 fn follow<'a>(
     migration: &Migration<'_>,
     context: &Context,
-    statements: Vec<(Statement, Runs<'a>)>,
-    course: &mut Course<'_>,
-) -> (Vec<Unit<'a>>, Tables, Deeds) {
-    let piece = &course.history.piece;
-    let (mut tables, mut deeds) = (Tables::after(&piece.tables), Deeds::in_piece(&piece.nulls, &piece.filled));
+    statements: Vec<(Statement, Executed<'a>)>,
+    file_history: &mut FileHistory<'_>,
+) -> (Vec<Unit<'a>>, NewTables, NameChanges) {
+    let piece = &file_history.history.piece;
+    let (mut tables, mut name_changes) =
+        (NewTables::after(&piece.tables), NameChanges::in_piece(&piece.nulls, &piece.filled));
     let mut profile = Arc::new(context.profile());
     let mut units: Vec<Unit<'a>> = Vec::with_capacity(statements.len());
     for (ast, statement) in statements {
@@ -560,12 +568,12 @@ fn follow<'a>(
         let end = statement.offset + statement.text.len();
         let as_sent = migration.text.get(statement.offset..end) == Some(statement.text);
         let judged = as_sent && !statement.unfinished;
-        let Followed { applied, trust, earlier, unique, unheard, first } =
-            course.follow(direction, &ast, &statement, &profile, judged);
+        let TableEffect { applied, trust, earlier, unique, never_named, first } =
+            file_history.follow(direction, &ast, &statement, &profile, judged);
         let of_new_table =
             ast.objects.first().is_some_and(|name| tables.is_new(name, statement.database.as_deref(), moment));
         tables.apply(&ast, statement.database.as_deref(), moment);
-        deeds.apply(&ast, moment);
+        name_changes.apply(&ast, moment);
         if let Body::Set(assignments) = &ast.body {
             let profile = Arc::make_mut(&mut profile);
             // What does not reach the other nodes decides nothing there.
@@ -595,7 +603,7 @@ fn follow<'a>(
             unique,
             refusals: applied.problems,
             trust,
-            unheard,
+            never_named,
             first,
             profile,
             of_new_table,
@@ -606,15 +614,16 @@ fn follow<'a>(
             moment,
         });
         if let Some(unit) = units.last_mut().filter(|unit| unit.ast.kind == Kind::Dml && judged) {
-            unit.before = unit.dml().and_then(|dml| course.table(direction, &dml.table, unit.database.as_deref()));
+            unit.before =
+                unit.dml().and_then(|dml| file_history.table(direction, &dml.table, unit.database.as_deref()));
         }
         if let Some(unit) = units.last().filter(|_| direction == Direction::Up) {
             match unit.ast.kind.class() {
-                Class::Dml => course.history.listed.follow(unit),
-                _ => course.history.keyless.follow(unit),
+                Class::Dml => file_history.history.listed.follow(unit),
+                _ => file_history.history.keyless.follow(unit),
             }
         }
     }
-    course.history.piece.end(&deeds, &units);
-    (units, tables, deeds)
+    file_history.history.piece.end(&name_changes, &units);
+    (units, tables, name_changes)
 }
