@@ -30,7 +30,7 @@ pub struct BeforeDrain {
 
 /// What the script prints for `state`.
 #[derive(Debug, Deserialize)]
-struct Said {
+struct ReportedState {
     state: Standing,
     #[serde(default)]
     sessions: Option<u64>,
@@ -78,7 +78,7 @@ impl Command {
             .map_err(|error| {
                 self.error(Trouble::Unreachable, format!("The command `{program}` did not start: {error}."))
             })?;
-        let mut group = Group(child.id().and_then(|id| i32::try_from(id).ok()));
+        let mut group = ProcessGroup(child.id().and_then(|id| i32::try_from(id).ok()));
         let Ok(output) = tokio::time::timeout(self.timeout, child.wait_with_output()).await else {
             drop(group);
             let seconds = self.timeout.as_secs_f64();
@@ -103,7 +103,7 @@ impl Command {
         ))
     }
 
-    async fn state(&self, node: &str) -> Result<Said, Error> {
+    async fn state(&self, node: &str) -> Result<ReportedState, Error> {
         let text = self.run("state", node).await?;
         serde_json::from_str(text.trim()).map_err(|error| {
             self.error(Trouble::Unreachable, format!("`state {node}` did not print the JSON that is expected ({error})."))
@@ -152,9 +152,9 @@ impl Command {
 
 /// The processes of a command that has not ended. Dropping this stops them all: a process left running could still
 /// drain a node after it was given back.
-struct Group(Option<i32>);
+struct ProcessGroup(Option<i32>);
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
             // It may have just ended; then there is nothing to stop.

@@ -69,7 +69,29 @@ impl Connector {
     /// # Errors
     /// When no session comes about, or the server is no MariaDB with Galera.
     pub async fn session(&self, node: &Node) -> Result<Session, ClusterError> {
-        self.connect(node).await
+        let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
+        let mut session = Session::new(login.open().await?, login);
+        // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
+        let prepared = session.query_all_within(PREPARE, self.timeouts.connect).await;
+        let sets = match prepared {
+            Ok(sets) => sets,
+            Err(error) if error.code() == Some(1193) => {
+                let said = session.query("SELECT VERSION(), @@version_comment").await?;
+                return Err(refuse(node, &said)?);
+            }
+            Err(error) => return Err(error),
+        };
+        let said = sets.into_iter().next().unwrap_or_default();
+        let version: String = said.scalar()?.unwrap_or_default();
+        if !is_mariadb(&version) {
+            return Err(refuse(node, &said)?);
+        }
+        let account: String = said.first().map(|row| row.get(2)).transpose()?.unwrap_or_default();
+        session.introduce(version, quoted_account(&account));
+        if self.read_only {
+            session.query("SET SESSION TRANSACTION READ ONLY").await?;
+        }
+        Ok(session)
     }
 
     /// A session for looking only: `sql_mode` is empty so that what a server prints depends on nothing but the schema,
@@ -78,7 +100,7 @@ impl Connector {
     /// # Errors
     /// As [`Connector::session`].
     pub async fn observer(&self, node: &Node) -> Result<Session, ClusterError> {
-        let mut session = self.connect(node).await?;
+        let mut session = self.session(node).await?;
         let seconds = self.timeouts.query.as_secs_f64();
         let locks = self.timeouts.query.as_secs().clamp(1, 10);
         session
@@ -151,7 +173,7 @@ impl Connector {
     async fn kill(&self, node: &Node, sql: &str) -> Result<(), ClusterError> {
         /// ER_NO_SUCH_THREAD.
         const NO_SUCH_THREAD: u16 = 1094;
-        let mut session = self.connect(node).await?;
+        let mut session = self.session(node).await?;
         let killed = session.execute(sql, Some(self.timeouts.query)).await;
         session.close().await;
         match killed {
@@ -159,32 +181,6 @@ impl Connector {
             Err(error) if error.code() == Some(NO_SUCH_THREAD) => Ok(()),
             Err(error) => Err(error),
         }
-    }
-
-    pub(super) async fn connect(&self, node: &Node) -> Result<Session, ClusterError> {
-        let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
-        let mut session = Session::new(login.open().await?, login);
-        // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
-        let prepared = session.query_all_within(PREPARE, self.timeouts.connect).await;
-        let sets = match prepared {
-            Ok(sets) => sets,
-            Err(error) if error.code() == Some(1193) => {
-                let said = session.query("SELECT VERSION(), @@version_comment").await?;
-                return Err(refuse(node, &said)?);
-            }
-            Err(error) => return Err(error),
-        };
-        let said = sets.into_iter().next().unwrap_or_default();
-        let version: String = said.scalar()?.unwrap_or_default();
-        if !is_mariadb(&version) {
-            return Err(refuse(node, &said)?);
-        }
-        let account: String = said.first().map(|row| row.get(2)).transpose()?.unwrap_or_default();
-        session.introduce(version, quoted_account(&account));
-        if self.read_only {
-            session.query("SET SESSION TRANSACTION READ ONLY").await?;
-        }
-        Ok(session)
     }
 }
 

@@ -42,7 +42,7 @@ fn no_node(settings: &Settings) -> String {
 /// `wsrep_node_incoming_address` was never set; such a node cannot be found this way.
 async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, ClusterError> {
     let first = Node { name: seed.to_string(), address: seed.clone() };
-    let mut session = connector.connect(&first).await?;
+    let mut session = connector.session(&first).await?;
     let members = members(&mut session).await;
     let group = group(&mut session).await;
     session.close().await;
@@ -83,10 +83,7 @@ pub(crate) async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> V
         if node.name != node.address.to_string() {
             return None;
         }
-        let mut session = connector.connect(node).await.ok()?;
-        let name = own_name(&mut session).await;
-        session.close().await;
-        name
+        own_name(connector, node).await
     }));
     let names = names.await;
     let taken = |name: &String| {
@@ -102,8 +99,11 @@ pub(crate) async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> V
 }
 
 /// What a node calls itself.
-async fn own_name(session: &mut Session) -> Option<String> {
-    session.query("SELECT @@wsrep_node_name").await.and_then(|rows| rows.scalar::<String>()).ok().flatten()
+async fn own_name(connector: &Connector, node: &Node) -> Option<String> {
+    let mut session = connector.session(node).await.ok()?;
+    let name = session.query("SELECT @@wsrep_node_name").await.and_then(|rows| rows.scalar::<String>());
+    session.close().await;
+    name.ok().flatten()
 }
 
 /// The hosts of `wsrep_cluster_address`, `gcomm://10.0.0.1,10.0.0.2:4567?option`; empty where it may not be read.
@@ -127,11 +127,7 @@ async fn by_group(connector: &Connector, seed: &Address, hosts: &[String], membe
     let mut nodes: Vec<Node> = Vec::new();
     for host in hosts {
         let address = Address::Tcp { host: host.clone(), port: port_of(seed) };
-        let mut session =
-            connector.connect(&Node { name: address.to_string(), address: address.clone() }).await.ok()?;
-        let name = own_name(&mut session).await;
-        session.close().await;
-        let name = name?;
+        let name = own_name(connector, &Node { name: address.to_string(), address: address.clone() }).await?;
         if nodes.iter().any(|node| node.name == name) {
             return None;
         }

@@ -125,6 +125,11 @@ impl ClusterError {
         matches!(self.code(), Some(1054 | 1146))
     }
 
+    /// No such database, or no such table.
+    pub(super) fn is_missing_table(&self) -> bool {
+        matches!(self.code(), Some(1049 | 1146))
+    }
+
     /// Whether a privilege is missing (1044, 1142, 1143, 1227, 1370, 1410).
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self.code(), Some(1044 | 1142 | 1143 | 1227 | 1370 | 1410))

@@ -247,13 +247,8 @@ impl Journal {
     /// # Errors
     /// When no node can be asked.
     pub async fn exists(&mut self) -> Result<bool, ClusterError> {
-        Ok(self.lease_rows().await?.is_some())
-    }
-
-    /// The number of rows of the lease's table, which is the last to be made; `None` where there is none.
-    async fn lease_rows(&mut self) -> Result<Option<u64>, ClusterError> {
         let sql = format!("SELECT COUNT(*) FROM {}.lease", self.database);
-        self.count(&sql).await
+        Ok(self.count(&sql).await?.is_some())
     }
 
     /// The same, and `None` also where somebody has dropped one of the other tables.
@@ -269,8 +264,7 @@ impl Journal {
     async fn count(&mut self, sql: &str) -> Result<Option<u64>, ClusterError> {
         match self.read(sql).await {
             Ok(rows) => Ok(Some(rows.scalar()?.unwrap_or_default())),
-            // No such database, no such table.
-            Err(error) if matches!(error.code(), Some(1049 | 1146)) => Ok(None),
+            Err(error) if error.is_missing_table() => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::error::{bare_message, server_error};
+use super::error::bare_message;
 use super::{ClusterError, ConnectReason};
 use crate::config::{Address, Node, Timeouts, Tls, TlsMode};
 use crate::wire::{self, Encryption};
@@ -109,22 +109,12 @@ fn connect_error(node: &Node, error: Error, origin: &str) -> ClusterError {
                 1047 | 1053 => ConnectReason::NotReady,
                 _ => ConnectReason::Other,
             };
-            if reason == ConnectReason::TooMany && error.code == 1040 {
-                let message = "all its connections are taken: max_connections is reached (error 1040)".to_owned();
-                return ClusterError::Connect {
-                    node: node.name.clone(),
-                    address: node.address.to_string(),
-                    reason,
-                    message,
-                };
-            }
-            match server_error(&node.name, "", error) {
-                ClusterError::Server { code, message, .. } if reason == ConnectReason::Denied && !origin.is_empty() => {
-                    (reason, format!("{message} (error {code}); {origin}"))
-                }
-                ClusterError::Server { code, message, .. } => (reason, format!("{message} (error {code})")),
-                other => (reason, other.to_string()),
-            }
+            let message = match (error.code, error.message) {
+(1040, _) => "all its connections are taken: max_connections is reached (error 1040)".to_owned(),
+(code, message) if reason == ConnectReason::Denied && !origin.is_empty() => format!("{message} (error {code}); {origin}"),
+(code, message) => format!("{message} (error {code})"),
+};
+(reason, message)
         }
         Error::Driver(DriverError::CleartextPluginDisabled) => (
             ConnectReason::Tls,

@@ -22,8 +22,8 @@ pub struct Programs {
 pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Programs, ClusterError> {
     let own = format!("NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
     let mut seen = Programs::default();
-    let sets = session
-        .query_all(&format!(
+    let [views, triggers, events] = session
+        .query_sets(&format!(
             "SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema {own}; \
              SELECT trigger_schema, trigger_name, event_object_table, event_manipulation, action_statement, sql_mode \
              FROM information_schema.triggers WHERE trigger_schema {own}; \
@@ -31,12 +31,6 @@ pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Program
              WHERE event_schema {own}"
         ))
         .await?;
-    let [views, triggers, events] = &sets[..] else {
-        return Err(ClusterError::Shape {
-            node: session.node().to_owned(),
-            what: "three results were expected".into(),
-        });
-    };
     let account = session.account().to_owned();
     let mut hidden_views = 0;
     for row in views.iter() {

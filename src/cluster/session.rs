@@ -106,6 +106,16 @@ impl Session {
         self.query_all_within(sql, self.login.timeouts.query).await
     }
 
+    /// Statements that give `N` results. Any other number of them is an error.
+    pub(super) async fn query_sets<const N: usize>(&mut self, sql: &str) -> Result<[Rows; N], ClusterError> {
+        let number = const { ["no", "one", "two", "three", "four", "five"][N] };
+        let sets = self.query_all(sql).await?;
+        sets.try_into().map_err(|_| ClusterError::Shape {
+            node: self.node.to_string(),
+            what: format!("{number} results were expected"),
+        })
+    }
+
     /// As [`Session::query_all`], within a time limit of its own.
     ///
     /// # Errors
@@ -182,7 +192,11 @@ impl Session {
         self.run(limit, async |conn| {
             let result = conn.query_iter(sql).await?;
             result.drop_result().await?;
-            Ok(outcome(conn))
+            Ok(Outcome {
+                affected_rows: conn.affected_rows(),
+                warnings: conn.get_warnings(),
+                info: conn.info().into_owned(),
+            })
         })
         .await
     }
@@ -230,10 +244,6 @@ impl Session {
     fn interrupted(&self, why: String) -> ClusterError {
         ClusterError::Interrupted { node: self.node.to_string(), why }
     }
-}
-
-fn outcome(conn: &Conn) -> Outcome {
-    Outcome { affected_rows: conn.affected_rows(), warnings: conn.get_warnings(), info: conn.info().into_owned() }
 }
 
 /// The value of a future, or `None` when it took longer than `limit`.

@@ -15,7 +15,7 @@ impl Journal {
     pub(crate) async fn create_track(&mut self) -> Result<(), ClusterError> {
         let table = format!("{}.track", self.database());
         match self.read(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
-            Err(error) if is_missing(&error) => {}
+            Err(error) if error.is_missing_table() => {}
             there => return there.map(drop),
         }
         let sql = format!(
@@ -59,7 +59,7 @@ impl Journal {
             "SELECT state, t.body FROM {database}.run r LEFT JOIN {database}.track t ON t.run = r.id AND t.seq = 0 WHERE id = {run}"
         );
         let rows = match self.read(&both).await {
-            Err(error) if is_missing(&error) => self.read(&state).await?,
+            Err(error) if error.is_missing_table() => self.read(&state).await?,
             rows => rows?,
         };
         let Some(row) = rows.first() else { return Ok((RunState::Unknown, None)) };
@@ -79,7 +79,7 @@ impl Journal {
             quote_text(run)
         );
         let rows = match self.read(&sql).await {
-            Err(error) if is_missing(&error) => return Ok(Vec::new()),
+            Err(error) if error.is_missing_table() => return Ok(Vec::new()),
             rows => rows?,
         };
         let parts = rows.iter().map(|row| Ok((row.get("seq")?, row.get::<String>("body")?)));
@@ -105,9 +105,4 @@ impl Journal {
             })
             .collect()
     }
-}
-
-/// No such database, no such table.
-fn is_missing(error: &ClusterError) -> bool {
-    matches!(error.code(), Some(1049 | 1146))
 }

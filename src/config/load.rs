@@ -109,6 +109,22 @@ impl Source<'_> {
         Address::parse(text.get_ref(), default_port).map_err(|error| self.error(text.span(), error.to_string()))
     }
 
+    pub(super) fn secret(
+        &self,
+        file: Option<Text>,
+        command: Option<Text>,
+        what: &str,
+    ) -> Result<PasswordSource, ConfigError> {
+        match (file, command) {
+            (Some(_), Some(command)) => {
+                Err(self.error(command.span(), format!("give either `{what}_file` or `{what}_command`")))
+            }
+            (Some(file), None) => Ok(PasswordSource::File(self.resolve(&file))),
+            (None, Some(command)) => Ok(PasswordSource::Command(command.into_inner())),
+            (None, None) => Ok(PasswordSource::None),
+        }
+    }
+
     fn settings(&self, file: File, args: &ConnectionArgs) -> Result<Settings, ConfigError> {
         let options = self.client_options(&file.cluster, args)?;
         let (nodes, discover_from) = self.nodes(&file.cluster, args, &options.1)?;
@@ -197,20 +213,13 @@ impl Source<'_> {
         let same_user = given.is_none() || options.user.is_none() || given == options.user;
         let from_options = options.password.clone().filter(|_| same_user).map(PasswordSource::Known);
         let from_environment = self.environment.mysql_pwd.clone().map(PasswordSource::Known);
-        let from_file = match (&cluster.password_file, &cluster.password_command) {
-            (Some(_), Some(command)) => {
-                return Err(self.error(command.span(), "give either `password_file` or `password_command`"));
-            }
-            (Some(file), None) => Some(PasswordSource::File(self.resolve(file))),
-            (None, Some(command)) => Some(PasswordSource::Command(command.get_ref().clone())),
-            (None, None) => None,
-        };
+        let from_file = self.secret(cluster.password_file.clone(), cluster.password_command.clone(), "password")?;
         let password = if args.ask_pass {
             PasswordSource::Prompt
         } else if let Some(file) = &args.password_file {
             PasswordSource::File(file.clone())
-        } else if let Some(source) = from_file {
-            source
+        } else if !matches!(from_file, PasswordSource::None) {
+            from_file
         } else {
             // An option file that somebody named says more than the environment, one that merely lies there less.
             let (first, second) =

@@ -105,17 +105,6 @@ impl Source<'_> {
             None => Ok(format!("http://{}", self.address(text, 8989)?)),
         }
     }
-
-    fn secret(&self, file: Option<Text>, command: Option<Text>, what: &str) -> Result<PasswordSource, ConfigError> {
-        match (file, command) {
-            (Some(_), Some(command)) => {
-                Err(self.error(command.span(), format!("give either `{what}_file` or `{what}_command`")))
-            }
-            (Some(file), None) => Ok(PasswordSource::File(self.resolve(&file))),
-            (None, Some(command)) => Ok(PasswordSource::Command(command.into_inner())),
-            (None, None) => Ok(PasswordSource::None),
-        }
-    }
 }
 
 /// The kind and where it listens, to distinguish balancers without a name.

@@ -7,11 +7,12 @@
 //! was measured on 10.11.19; `tests/live/alike.rs` holds it.
 
 use super::Reason;
-use super::ast::is_clock;
-use super::ast::{AlterTable, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement};
+use super::ast::{
+    AlterTable, BaseType, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement, is_clock,
+};
 use super::compat::render::{definition, qualified};
-use super::model::{BaseType, Column, ColumnDefault, Table};
-use crate::sql::{Dialect, Span, TokenKind, quote_name, tokens};
+use super::model::{Column, ColumnDefault, Table};
+use crate::sql::{Dialect, Span, quote_name, tokens};
 
 /// A statement that makes the nodes' rows differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,11 +51,7 @@ pub(crate) fn own_values(
 
 /// Whether an expression reads the clock with digits after the second, as `NOW(6)` does.
 pub(crate) fn reads_fraction(expression: &str, dialect: Dialect) -> bool {
-    let seen: Vec<&str> = tokens(expression, dialect)
-        .into_iter()
-        .filter(|token| token.kind.is_significant())
-        .map(|token| token.text(expression))
-        .collect();
+    let seen: Vec<&str> = tokens(expression, dialect).iter().map(|token| token.text(expression)).collect();
     seen.windows(3).any(|three| {
         let digits = three[2].parse::<u32>().is_ok_and(|digits| digits > 0);
         is_clock(&three[0].to_ascii_lowercase()) && three[1] == "(" && digits
@@ -109,16 +106,11 @@ impl Maker<'_> {
         }
         let (clause, column) = self.added().find(|(_, column)| column.auto_increment)?;
         let name = &column.name.value;
-        Some(OwnValues {
-            why: Reason {
-                code: ROWS_DIFFER.to_owned(),
-                text: format!(
-                    "The table has no primary key, so each node would number its rows in `{name}` in an order of its own, and \
-                     the same number would mean different rows."
-                ),
-            },
-            instead: self.numbered_alike(clause, column),
-        })
+        let why = format!(
+            "The table has no primary key, so each node would number its rows in `{name}` in an order of its own, and \
+             the same number would mean different rows."
+        );
+        Some(OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: self.numbered_alike(clause, column) })
     }
 
     fn sorted(&self) -> bool {
@@ -137,7 +129,7 @@ impl Maker<'_> {
         let kept = || self.before.columns.iter().filter(|column| !column.is_virtual());
         let texts = |column: &&Column| {
             let base = &column.data_type.base;
-            base.has_charset() || base.is_text() || base.is_blob() || base.is_geometry()
+            base.has_charset() || base.is_text_or_blob() || base.is_geometry()
         };
         let hashed: Vec<String> =
             kept().filter(texts).map(|column| format!("IFNULL(HEX({}), '-')", quote_name(&column.name))).collect();
@@ -175,16 +167,11 @@ impl Maker<'_> {
         let fills: Vec<(&ColumnDef, Fill)> =
             self.added().filter_map(|(_, column)| Some((column, self.fill(column)?))).collect();
         let (first, _) = fills.first()?;
-        Some(OwnValues {
-            why: Reason {
-                code: ROWS_DIFFER.to_owned(),
-                text: format!(
-                    "Each node would compute `{}` for the rows that are there by itself, and the nodes' rows would differ.",
-                    first.name.value
-                ),
-            },
-            instead: self.filled_alike(&fills),
-        })
+        let why = format!(
+            "Each node would compute `{}` for the rows that are there by itself, and the nodes' rows would differ.",
+            first.name.value
+        );
+        Some(OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: self.filled_alike(&fills) })
     }
 
     /// A TIMESTAMP that loses NULL: the server puts the time of the change in its place.
@@ -203,11 +190,9 @@ impl Maker<'_> {
         set.extend(self.untouched(old));
         let first = format!("UPDATE {} SET {} WHERE {name} IS NULL", self.table(), set.join(", "));
         let statements = vec![first, self.text.to_owned()];
+        let why = format!("Each node would put a time of its own in the place of NULL in `{}`.", old.name);
         Some(OwnValues {
-            why: Reason {
-                code: ROWS_DIFFER.to_owned(),
-                text: format!("Each node would put a time of its own in the place of NULL in `{}`.", old.name),
-            },
+            why: Reason::new(ROWS_DIFFER, why),
             instead: self.before.versioning.is_none().then_some(Alike { statements, updates: true }),
         })
     }
@@ -280,12 +265,9 @@ impl Maker<'_> {
     /// The column's definition with DEFAULT NULL, and without NOT NULL.
     fn without_not_null(&self, column: &ColumnDef, default: Span) -> Vec<(Span, String)> {
         let (from, text) = (column.span.start, column.span.of(self.text));
-        let seen: Vec<_> = tokens(text, self.dialect).into_iter().filter(|token| token.kind.is_significant()).collect();
         let mut places = vec![(default, "NULL".to_owned())];
-        for two in seen.windows(2) {
-            let is = |at: usize, word: &str| {
-                two[at].kind == TokenKind::Word && two[at].text(text).eq_ignore_ascii_case(word)
-            };
+        for two in tokens(text, self.dialect).windows(2) {
+            let is = |at: usize, word: &str| two[at].is_word(text, word);
             let span = Span { start: from + two[0].span.start, end: from + two[1].span.end };
             if is(0, "NOT") && is(1, "NULL") && (span.end <= default.start || span.start >= default.end) {
                 places.push((span, "NULL".to_owned()));

@@ -3,8 +3,8 @@
 //! A row holds the number of a member. A member in between moves the numbers of those after it, so every row is
 //! rewritten, and no row crosses between old and new list; a member at the end leaves all of them where they are.
 
-use super::ast::{Body, Statement};
-use super::model::{Applied, BaseType, Catalog};
+use super::ast::{BaseType, Body, Statement};
+use super::model::{Applied, Catalog};
 use super::{Judgement, ServerProfile, judge};
 use crate::sql::Span;
 

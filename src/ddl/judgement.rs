@@ -53,7 +53,7 @@ impl Lock {
     }
 }
 
-/// What happens to rows that are written under one schema and applied under the other.
+/// What happens to rows that are written under one schema and applied under the other, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Flow {
@@ -95,6 +95,12 @@ pub struct Reason {
     pub code: String,
     /// A full sentence.
     pub text: String,
+}
+
+impl Reason {
+    pub(crate) fn new(code: &str, text: impl Into<String>) -> Self {
+        Self { code: code.to_owned(), text: text.into() }
+    }
 }
 
 /// Whether old and new schema can live side by side while a change rolls.

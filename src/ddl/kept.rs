@@ -10,8 +10,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::KEPT_PREFIX;
+use super::ast::{BaseType, KeyType};
 use super::compat::render::{definition, foreign_key, own_checks};
-use super::model::{BaseType, Column, ColumnDefault, KeyKind, Table, Visibility, same_name};
+use super::model::{Column, ColumnDefault, Table, Visibility, same_name};
 use crate::sql::{Dialect, TokenKind, quote_name, quote_text, replaced, tokens, unquote};
 
 /// The longest name that the server takes, in characters.
@@ -218,14 +219,14 @@ pub(crate) fn keep_column(
     number: usize,
     dialect: Dialect,
 ) -> Result<String, &'static str> {
-    let keys = || table.keys.iter().filter(|key| key.parts.iter().any(|part| part.column == column.id));
+    let keys = || table.keys.iter().filter(|key| key.has_column(column.id));
     if !table.is_innodb() {
         return Err("is in a table of another engine than InnoDB, whose rows Galera does not replicate");
     }
     if column.auto_increment {
         return Err("counts the rows, and a table has only one such column");
     }
-    if keys().any(|key| key.kind == KeyKind::Primary) {
+    if keys().any(|key| key.kind == KeyType::Primary) {
         return Err("is a part of the primary key");
     }
     if table.foreign_keys.iter().any(|key| key.columns.contains(&column.id)) {
@@ -233,7 +234,7 @@ pub(crate) fn keep_column(
     }
     let no_default = !column.nullable && column.default == ColumnDefault::None;
     let fills = no_default || !matches!(column.default, ColumnDefault::None | ColumnDefault::Null);
-    if fills && keys().any(|key| key.kind == KeyKind::Unique) {
+    if fills && keys().any(|key| key.kind == KeyType::Unique) {
         return Err("is in a unique key, and rows that do not name it would all get the same value");
     }
     let is_json = |text: &str| text.to_lowercase().starts_with("json_valid(");
@@ -269,7 +270,7 @@ fn stand_in(column: &Column, json: bool) -> Option<ColumnDefault> {
     match &column.data_type.base {
         BaseType::LongText if json => literal("'null'"),
         base if base.is_numeric() => literal("0"),
-        base if base.is_text() || base.is_blob() => literal("''"),
+        base if base.is_text_or_blob() => literal("''"),
         BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary | BaseType::Set => literal("''"),
         BaseType::Bit | BaseType::Year | BaseType::Time => literal("0"),
         BaseType::Enum => literal(&quote_text(column.data_type.members.first()?)),

@@ -4,9 +4,9 @@
 //! The second one swaps the names of both columns. A trigger that fills one from the other stays valid through it, so no write is lost
 //! between the two (tried on 10.11.19; `tests/live/new_column.rs` holds it).
 
-use super::ast::{Body, Operation, Statement};
+use super::ast::{BaseType, Body, Operation, Statement};
 use super::compat::render::{definition, own_checks, qualified};
-use super::model::{Applied, BaseType, Catalog, Column, ColumnDefault, Table, Visibility};
+use super::model::{Applied, Catalog, Column, ColumnDefault, Table, Visibility};
 use super::{Moves, ServerProfile, SplitPart};
 use crate::sql::{quote_name as quote, quote_text};
 
@@ -119,8 +119,7 @@ fn is_free(table: &Table, column: &Column) -> bool {
     let base = &column.data_type.base;
     // A TIMESTAMP depends on the session's time zone.
     let plain = base.is_integer()
-        || base.is_text()
-        || base.is_blob()
+        || base.is_text_or_blob()
         || matches!(
             base,
             T::Decimal | T::Char | T::VarChar | T::Binary | T::VarBinary | T::Enum | T::Set | T::Date | T::DateTime
@@ -132,7 +131,7 @@ fn is_free(table: &Table, column: &Column) -> bool {
         && !column.auto_increment
         && !column.on_update_now;
     let default = matches!(column.default, ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_));
-    let keyed = table.keys.iter().any(|key| key.parts.iter().any(|part| part.column == column.id))
+    let keyed = table.keys.iter().any(|key| key.has_column(column.id))
         || table.foreign_keys.iter().any(|key| key.columns.contains(&column.id));
     let read = table.checks.iter().any(|check| check.columns.contains(&column.id))
         || table.columns.iter().any(|other| {

@@ -59,7 +59,7 @@ pub fn split(
         return Vec::new();
     }
     let Some(groups) = groups(alter, text, profile) else { return Vec::new() };
-    let whole = Whole { statement, alter, text, applied, profile };
+    let whole = Unsplit { statement, alter, text, applied, profile };
     let Some(mut best) = whole.parts(&groups) else { return Vec::new() };
     let mut groups = groups;
     // Fewer statements are better, as long as they cost no more.
@@ -99,7 +99,7 @@ fn work(judgement: &Judgement, statement: &Statement) -> u32 {
     }
 }
 
-struct Whole<'a> {
+struct Unsplit<'a> {
     statement: &'a Statement,
     alter: &'a AlterTable,
     text: &'a str,
@@ -107,7 +107,7 @@ struct Whole<'a> {
     profile: &'a ServerProfile,
 }
 
-impl Whole<'_> {
+impl Unsplit<'_> {
     /// The groups as statements, judged in their order; `None` when one of them is doubtful, or the end is another.
     fn parts(&self, groups: &[Vec<&Clause>]) -> Option<Vec<SplitPart>> {
         let before = self.applied.before.as_deref()?;
@@ -143,8 +143,8 @@ fn groups<'a>(alter: &'a AlterTable, text: &str, profile: &ServerProfile) -> Opt
         return None;
     }
     let dialect = profile.settings.dialect;
-    let names: Vec<Names> =
-        clauses.iter().map(|clause| Names::of(&clause.operation, clause.span.of(text), dialect)).collect();
+    let names: Vec<ClauseNames> =
+        clauses.iter().map(|clause| ClauseNames::of(&clause.operation, clause.span.of(text), dialect)).collect();
     // Keys that go or refer to another table rest on those that come: between the two a row could slip in, or the
     // server would refuse the one without the other.
     let keys_stay = clauses.iter().any(|clause| ties_keys(&clause.operation));
@@ -184,7 +184,7 @@ const fn stage(operation: &Operation) -> u8 {
 /// Whether a clause may be cut out at all: what changes the identity of rows, their place or their character set is
 /// one change with everything beside it.
 fn stands_alone(clause: &Clause, text: &str) -> bool {
-    let added = || clause.span.of(text).get(..3).is_some_and(|word| word.eq_ignore_ascii_case("ADD"));
+    let added = || clause.begins_with_add(text);
     let plain = |column: &ColumnDef| !column.auto_increment && column.key.is_none() && column.references.is_none();
     match &clause.operation {
         // In `ADD (c INT, d INT)` a column's text is no clause.
@@ -227,7 +227,7 @@ const fn ties_keys(operation: &Operation) -> bool {
 }
 
 /// The names in a clause, in lower case.
-struct Names {
+struct ClauseNames {
     /// Columns that are not the same after it.
     columns: BTreeSet<String>,
     /// Keys and constraints that are not.
@@ -238,7 +238,7 @@ struct Names {
     adds_column: bool,
 }
 
-impl Names {
+impl ClauseNames {
     fn of(operation: &Operation, text: &str, dialect: Dialect) -> Self {
         use Operation as Op;
         let mut columns = Vec::new();

@@ -55,7 +55,7 @@ const END: u8 = 0xFE;
 const ERROR: u8 = 0xFF;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Next {
+enum Expected {
     /// The first packet of a result.
     Head,
     /// So many packets, whatever they hold; the last one with or without rows after it.
@@ -75,7 +75,7 @@ enum Next {
 #[derive(Clone, Debug)]
 pub(super) struct Response {
     form: Form,
-    next: Next,
+    next: Expected,
     /// The packet before this one was too long for one, and goes on.
     goes_on: bool,
     /// What the server last said of the session.
@@ -91,11 +91,11 @@ impl Response {
     pub(super) fn new(kind: Kind, form: Form) -> Option<Self> {
         let next = match kind {
             Kind::Silent => return None,
-            Kind::One => Next::One,
-            Kind::Results => Next::Head,
-            Kind::Fields => Next::Fields,
-            Kind::Rows => Next::Rows,
-            Kind::Prepared => Next::Prepared,
+            Kind::One => Expected::One,
+            Kind::Results => Expected::Head,
+            Kind::Fields => Expected::Fields,
+            Kind::Rows => Expected::Rows,
+            Kind::Prepared => Expected::Prepared,
         };
         Some(Self { form, next, goes_on: false, status: None, status_at: None, failed: false })
     }
@@ -112,18 +112,18 @@ impl Response {
         if payload.starts_with(&[ERROR, 0xFF, 0xFF]) {
             return Step::More;
         }
-        if first == ERROR && !matches!(self.next, Next::Count { .. }) {
+        if first == ERROR && !matches!(self.next, Expected::Count { .. }) {
             self.failed = true;
             return Step::End;
         }
         match self.next {
-            Next::One => {
+            Expected::One => {
                 if first == OK {
                     self.ok(payload);
                 }
                 Step::End
             }
-            Next::Head => match first {
+            Expected::Head => match first {
                 OK => {
                     self.ok(payload);
                     self.another()
@@ -132,19 +132,19 @@ impl Response {
                 _ => {
                     let columns = number(payload).map_or(0, |(columns, _)| columns);
                     let between = u64::from(!self.form.short);
-                    self.next = Next::Count { left: columns + between, rows: true };
+                    self.next = Expected::Count { left: columns + between, rows: true };
                     Step::More
                 }
             },
-            Next::Count { left, rows } => {
+            Expected::Count { left, rows } => {
                 if left > 1 {
-                    self.next = Next::Count { left: left - 1, rows };
+                    self.next = Expected::Count { left: left - 1, rows };
                     return Step::More;
                 }
                 if !rows {
                     return Step::End;
                 }
-                self.next = Next::Rows;
+                self.next = Expected::Rows;
                 if !self.form.short && first == END {
                     self.end(payload);
                     if self.status.is_some_and(|status| status & CURSOR != 0) {
@@ -153,7 +153,7 @@ impl Response {
                 }
                 Step::More
             }
-            Next::Rows if first == END && length < if self.form.short { crate::wire::LONGEST } else { 9 } => {
+            Expected::Rows if first == END && length < if self.form.short { crate::wire::LONGEST } else { 9 } => {
                 if self.form.short && length > 5 {
                     self.ok(payload)
                 } else {
@@ -161,9 +161,9 @@ impl Response {
                 }
                 self.another()
             }
-            Next::Fields if first == END && length < 9 => Step::End,
-            Next::Rows | Next::Fields => Step::More,
-            Next::Prepared => {
+            Expected::Fields if first == END && length < 9 => Step::End,
+            Expected::Rows | Expected::Fields => Step::More,
+            Expected::Prepared => {
                 let short = |at: usize| {
                     payload.get(at..at + 2).and_then(|two| two.try_into().ok()).map_or(0, u16::from_le_bytes)
                 };
@@ -173,7 +173,7 @@ impl Response {
                 match group(columns) + group(parameters) {
                     0 => Step::End,
                     left => {
-                        self.next = Next::Count { left, rows: false };
+                        self.next = Expected::Count { left, rows: false };
                         Step::More
                     }
                 }
@@ -184,7 +184,7 @@ impl Response {
     /// After the last packet of a result.
     fn another(&mut self) -> Step {
         if self.status.is_some_and(|status| status & MORE_RESULTS != 0) {
-            self.next = Next::Head;
+            self.next = Expected::Head;
             return Step::More;
         }
         Step::End
@@ -197,15 +197,15 @@ impl Response {
             let (_, last) = number(payload.get(1 + rows..)?)?;
             Some(1 + rows + last)
         };
-        self.said(payload, place());
+        self.note_status(payload, place());
     }
 
     /// The number of warnings comes before the status.
     fn end(&mut self, payload: &[u8]) {
-        self.said(payload, Some(3));
+        self.note_status(payload, Some(3));
     }
 
-    fn said(&mut self, payload: &[u8], at: Option<usize>) {
+    fn note_status(&mut self, payload: &[u8], at: Option<usize>) {
         let word = at.and_then(|at| payload.get(at..at + 2)?.try_into().ok());
         if let Some(word) = word {
             (self.status, self.status_at) = (Some(u16::from_le_bytes(word)), at);

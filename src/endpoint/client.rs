@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
 use super::asked::{Asked, Prepared, asked};
 use super::lane::{LOOK, Lane, Reply};
-use super::{Change, Hall, Request, Seat};
+use super::{Change, EndpointState, Registration, Request};
 use crate::ddl::ast::ObjectName;
 use crate::plan::ONE_TRANSACTION;
 use crate::queries::Name;
@@ -19,7 +19,7 @@ use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in,
 
 /// How much a client may send ahead while it waits for an answer.
 const AHEAD: usize = 1 << 20;
-/// How often a client that understands it gets a sign that its statement is still at work, and the node that the session lives:
+/// How often a client that understands it gets a sign that its statement is still running, and the node that the session lives:
 /// the node would end one that waits for too long.
 const STILL_AT_IT: Duration = Duration::from_secs(5);
 
@@ -52,10 +52,10 @@ const FOR_ONE_NODE: &str = "Only one node would run what stands in a comment /*!
 
 /// One client and its session with the node.
 struct Client {
-    seat: Seat,
+    registration: Registration,
     wire: Wire,
     lane: Arc<Mutex<Lane>>,
-    hall: Hall,
+    shared: EndpointState,
     /// How the session's texts are read, and how they were at its beginning.
     dialect: Dialect,
     initial: Dialect,
@@ -71,17 +71,17 @@ struct Client {
 }
 
 /// Serves a client to its end.
-pub(super) async fn serve(wire: Wire, hall: Hall) -> io::Result<()> {
+pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let mut wire = wire;
-    hall.is_open(false).await;
-    let mut node = match Wire::connect(&hall.node.address).await {
+    shared.is_open(false).await;
+    let mut node = match Wire::connect(&shared.node.address).await {
         Ok(node) => node,
         Err(why) => {
-            let text = format!("Node {} ({}) cannot be reached: {why}.", hall.node.name, hall.node.address);
+            let text = format!("Node {} ({}) cannot be reached: {why}.", shared.node.name, shared.node.address);
             return wire.send(&error(0, 2003, "HY000", &text)).await;
         }
     };
-    let Login::Accepted(greeting, agreed) = log_in(&mut wire, &mut node, &hall.encryption).await? else {
+    let Login::Accepted(greeting, agreed) = log_in(&mut wire, &mut node, &shared.encryption).await? else {
         return Ok(());
     };
     let Greeting { version, thread, .. } = greeting;
@@ -93,10 +93,10 @@ pub(super) async fn serve(wire: Wire, hall: Hall) -> io::Result<()> {
     };
     let initial = Dialect::new(version).with_sql_mode(&mode);
     let mut client = Client {
-        seat: hall.sit(thread),
+        registration: shared.register(thread),
         wire,
         lane: Arc::new(Mutex::new(lane)),
-        hall,
+        shared,
         dialect: initial,
         initial,
         prepared: Prepared::default(),
@@ -115,7 +115,7 @@ impl Client {
     async fn talk(&mut self) -> io::Result<()> {
         loop {
             let in_transaction = self.lane.lock().await.is_in_transaction();
-            self.seat.note(in_transaction);
+            self.registration.note(in_transaction);
             if !in_transaction {
                 self.savepoints.clear();
             }
@@ -128,7 +128,7 @@ impl Client {
             loop {
                 tokio::select! {
                     biased;
-                    () = self.hall.is_open(in_transaction) => break,
+                    () = self.shared.is_open(in_transaction) => break,
                     () = sleep(STILL_AT_IT) => self.lane.lock().await.keep_alive().await?,
                 }
             }
@@ -150,7 +150,7 @@ impl Client {
                     let mut lane = self.lane.lock().await;
                     lane.wire.send(&message.packets()).await?;
                     if !matches!(
-                        converse(&mut self.wire, &mut lane.wire, 0, self.hall.encryption.proven).await?,
+                        converse(&mut self.wire, &mut lane.wire, 0, self.shared.encryption.proven).await?,
                         Ok(true)
                     ) {
                         return Ok(());
@@ -386,7 +386,7 @@ impl Client {
             lane: Arc::clone(&self.lane),
             reply,
         };
-        if self.hall.office.send(Request::Change(change)).is_err() {
+        if self.shared.requests.send(Request::Change(change)).is_err() {
             return Ok(closing());
         }
         let mut next = Instant::now() + STILL_AT_IT;
@@ -409,7 +409,7 @@ impl Client {
                         self.wire.send(&progress(*number)).await?;
                         *number = number.wrapping_add(1);
                     }
-                    // The session may be the one that is at work.
+                    // The session may be the one that runs the change.
                     if let Ok(mut lane) = self.lane.try_lock() {
                         lane.keep_alive().await?;
                     }
@@ -467,7 +467,7 @@ impl Client {
     async fn after(&mut self) -> io::Result<()> {
         if self.wrote && !self.lane.lock().await.is_in_transaction() {
             self.wrote = false;
-            let _ = self.hall.office.send(Request::Recorded);
+            let _ = self.shared.requests.send(Request::Recorded);
         }
         Ok(())
     }
@@ -591,7 +591,7 @@ fn readable(bytes: &[u8]) -> String {
     text
 }
 
-/// What a server says while a long statement is at work: an error with a number that is none, and how far it is.
+/// What a server says while a long statement runs: an error with a number that is none, and how far it is.
 fn progress(number: u8) -> Vec<u8> {
     let text = b"schema change";
     let mut payload = vec![0xFF, 0xFF, 0xFF, 1, 1, 1, 0, 0, 0, text.len() as u8];

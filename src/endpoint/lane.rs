@@ -49,10 +49,8 @@ impl ServerError {
     fn read(payload: &[u8]) -> Self {
         let code = payload.get(1..3).and_then(|two| two.try_into().ok()).map_or(0, u16::from_le_bytes);
         let rest = payload.get(3..).unwrap_or_default();
-        let (state, message) = match rest.strip_prefix(b"#").and_then(|rest| rest.split_at_checked(5)) {
-            Some((state, message)) => (state, message),
-            None => (&b"HY000"[..], rest),
-        };
+        let marked = rest.strip_prefix(b"#").and_then(|rest| rest.split_at_checked(5));
+        let (state, message) = marked.unwrap_or((b"HY000", rest));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Self { code, state: text(state), message: text(message) }
     }
@@ -83,9 +81,7 @@ impl Lane {
     /// # Errors
     /// When the connection breaks, or broke before.
     pub async fn ask(&mut self, sql: &str) -> io::Result<Reply> {
-        let mut command = vec![QUERY];
-        command.extend_from_slice(sql.as_bytes());
-        self.command(&command, Kind::Results).await
+        self.command(&[&[QUERY], sql.as_bytes()].concat(), Kind::Results).await
     }
 
     /// Has the server read a statement without running it. Its error, where it cannot.
@@ -95,16 +91,13 @@ impl Lane {
     pub async fn read(&mut self, sql: &str) -> io::Result<Option<Reply>> {
         /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: it was read, and is not kept.
         const NOT_KEPT: [u16; 2] = [1295, 1461];
-        let mut command = vec![PREPARE];
-        command.extend_from_slice(sql.as_bytes());
-        let reply = self.command(&command, Kind::Prepared).await?;
+        let reply = self.command(&[&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared).await?;
         if let Some(error) = &reply.error {
             let is_read = NOT_KEPT.contains(&error.code);
             return Ok((!is_read).then_some(reply));
         }
-        let mut close = vec![CLOSE];
-        close.extend_from_slice(reply.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default());
-        self.command(&close, Kind::Silent).await?;
+        let number = reply.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default();
+        self.command(&[&[CLOSE], number].concat(), Kind::Silent).await?;
         Ok(None)
     }
 

@@ -57,10 +57,10 @@ impl Change {
 
 /// What the clients share.
 #[derive(Clone)]
-struct Hall {
+struct EndpointState {
     node: Node,
     encryption: Encryption,
-    office: mpsc::UnboundedSender<Request>,
+    requests: mpsc::UnboundedSender<Request>,
     doors: watch::Receiver<Doors>,
     sessions: Sessions,
 }
@@ -80,7 +80,7 @@ enum Doors {
 /// How long open transactions have to come to their end before the node is changed.
 const TO_FINISH: Duration = Duration::from_secs(5);
 
-impl Hall {
+impl EndpointState {
     /// Waits while nothing new may begin.
     async fn is_open(&self, in_transaction: bool) {
         let lets_in = |doors: &Doors| *doors == Doors::Open || *doors == Doors::Closing && in_transaction;
@@ -89,26 +89,26 @@ impl Hall {
     }
 
     /// Notes a session with the node, for as long as the seat is kept.
-    fn sit(&self, thread: u32) -> Seat {
-        let seat = Seat { thread, sessions: Arc::clone(&self.sessions) };
-        seat.note(false);
-        seat
+    fn register(&self, thread: u32) -> Registration {
+        let registration = Registration { thread, sessions: Arc::clone(&self.sessions) };
+        registration.note(false);
+        registration
     }
 }
 
-struct Seat {
+struct Registration {
     thread: u32,
     sessions: Sessions,
 }
 
-impl Seat {
+impl Registration {
     /// Notes whether the session has a transaction open.
     fn note(&self, in_transaction: bool) {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner).insert(self.thread, in_transaction);
     }
 }
 
-impl Drop for Seat {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.thread);
     }
@@ -135,10 +135,16 @@ impl Endpoint {
         let mut encryption = Encryption::new(tls, &node.address)?;
         encryption.proven = false;
         let listener = TcpListener::bind(address).await?;
-        let (office, requests) = mpsc::unbounded_channel();
+        let (sender, requests) = mpsc::unbounded_channel();
         let (doors, seen) = watch::channel(Doors::Open);
         let sessions = Sessions::default();
-        let hall = Hall { node: node.clone(), encryption, office, doors: seen, sessions: Arc::clone(&sessions) };
+        let shared = EndpointState {
+            node: node.clone(),
+            encryption,
+            requests: sender,
+            doors: seen,
+            sessions: Arc::clone(&sessions),
+        };
         let address = listener.local_addr()?;
         tokio::spawn(async move {
             loop {
@@ -150,10 +156,10 @@ impl Endpoint {
                         continue;
                     }
                 };
-                let hall = hall.clone();
+                let shared = shared.clone();
                 tokio::spawn(async move {
                     let _ = stream.set_nodelay(true);
-                    if let Err(error) = client::serve(Wire::new(stream), hall).await {
+                    if let Err(error) = client::serve(Wire::new(stream), shared).await {
                         tracing::info!("A client's session broke: {error}");
                     }
                 });

@@ -346,7 +346,7 @@ impl History {
 /// Whether a statement only adds and drops secondary keys.
 fn is_about_keys(ast: &Statement) -> bool {
     let of_key = |operation: &Operation| match operation {
-        Operation::AddKey(key) => matches!(key.key_type, KeyType::Plain | KeyType::Unique),
+        Operation::AddKey(key) => matches!(key.key_type, KeyType::Index | KeyType::Unique),
         _ => matches!(operation, Operation::DropKey { .. }),
     };
     match &ast.body {

@@ -6,7 +6,7 @@ use foldhash::{HashMap, HashSet};
 use super::clauses::may_give_key;
 use super::tables::Moment;
 use crate::ddl::ast::{
-    Body, ColumnDef, ColumnKey, DefaultValue, KeyType, Kind, ObjectName, Operation, Statement, TypeName,
+    BaseType, Body, ColumnDef, ColumnKey, DefaultValue, KeyType, Kind, ObjectName, Operation, Statement,
 };
 use crate::migration::Direction;
 
@@ -193,9 +193,9 @@ impl NameChanges {
 /// Whether a new column holds NULL in all rows that are there.
 fn holds_nulls(column: &ColumnDef) -> bool {
     let not_null = match column.data_type.name {
-        TypeName::Serial => true,
+        BaseType::Serial => true,
         // Without NULL a server may give it NOT NULL and the current time.
-        TypeName::Timestamp => column.nullable != Some(true),
+        BaseType::Timestamp => column.nullable != Some(true),
         _ => column.nullable == Some(false),
     };
     !not_null

@@ -344,7 +344,7 @@ impl<'a> ParsedFile<'a> {
         let table = unit.ast.objects.first()?;
         let null = |name: &Ident| self.holds_nulls(unit, table, name);
         let allows_all =
-            |key: &KeyDef| key.key_type == KeyType::Plain || key.parts.iter().any(|part| null(&part.column));
+            |key: &KeyDef| key.key_type == KeyType::Index || key.parts.iter().any(|part| null(&part.column));
         let harmless = match clause.map(|clause| &clause.operation) {
             // In a primary key each NULL becomes 0.
             Some(operation) if adds_primary_key(operation) => false,

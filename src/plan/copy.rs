@@ -7,8 +7,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
-use crate::ddl::model::{Applied, Catalog, Key, KeyKind, Settings, Table};
+use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
+use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason};
 use crate::sql::quote_name as quote;
 
@@ -352,11 +352,11 @@ fn of_tables(before: &Table, after: &Table) -> Vec<Objection> {
 
 /// Whether rows that the table takes could collide in this key of the copy.
 fn is_newly_unique(key: &Key, before: &Table, after: &Table) -> bool {
-    if !matches!(key.kind, KeyKind::Primary | KeyKind::Unique) {
+    if !matches!(key.kind, KeyType::Primary | KeyType::Unique) {
         return false;
     }
     let as_before = before.keys.iter().any(|old| {
-        matches!(old.kind, KeyKind::Primary | KeyKind::Unique) && old.id == key.id && old.parts == key.parts
+        matches!(old.kind, KeyType::Primary | KeyType::Unique) && old.id == key.id && old.parts == key.parts
     });
     let same_values =
         key.parts.iter().all(|part| match (before.column_by_id(part.column), after.column_by_id(part.column)) {

@@ -1,7 +1,7 @@
 //! What a statement gives one server to do, as far as its text and the table say. Sizes come in later.
 
-use crate::ddl::ast::{Body, Kind, Operation, PartitionNames, PartitionOp, Statement};
-use crate::ddl::model::{Applied, BaseType, Column, Key, KeyKind, Table};
+use crate::ddl::ast::{Body, KeyType, Kind, Operation, PartitionNames, PartitionOp, Statement};
+use crate::ddl::model::{Applied, BaseType, Column, Key, Table};
 use crate::ddl::{Algorithm, Judgement, Moves};
 
 /// What is done with the rows.
@@ -89,11 +89,11 @@ impl Job {
         let stays =
             |before: &Table, key: &Key| before.keys.iter().any(|old| old.id == key.id) && sorts_alike(before, key);
         let new = |key: &&Key| labour != Labour::Keys || before.is_none_or(|before| !stays(before, key));
-        let made: Vec<&Key> = after.keys.iter().filter(|key| key.kind != KeyKind::Primary).filter(new).collect();
+        let made: Vec<&Key> = after.keys.iter().filter(|key| key.kind != KeyType::Primary).filter(new).collect();
         let is_new = |name: &str| before.is_some_and(|before| before.foreign_key(name).is_none());
         let parents = after.foreign_keys.iter().filter(|key| is_new(&key.name)).count();
-        let text: f64 = made.iter().filter(|key| key.kind == KeyKind::Fulltext).map(|key| text_share(key, after)).sum();
-        let plain = made.iter().filter(|key| key.kind != KeyKind::Fulltext);
+        let text: f64 = made.iter().filter(|key| key.kind == KeyType::Fulltext).map(|key| text_share(key, after)).sum();
+        let plain = made.iter().filter(|key| key.kind != KeyType::Fulltext);
         let of_text = FULLTEXT_FILES * (made.len() - plain.clone().count());
         Self {
             labour,

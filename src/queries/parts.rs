@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Change;
-use crate::ddl::model::{BaseType, KeyKind as Kind, Table};
+use crate::ddl::ast::KeyType as Kind;
+use crate::ddl::model::{BaseType, Table};
 use crate::sql::{Dialect, TableName, Token, comma_separated, find_outside, quote_name, text_of, tokens};
 
 /// How the values of a key's column are written into SQL.

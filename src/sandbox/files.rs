@@ -29,6 +29,17 @@ pub(super) fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).doing(|| format!("Cannot read {}", path.display()))
 }
 
+/// Reads a record that [`write_json`] has written.
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
+    serde_json::from_str(&read(path)?).map_err(std::io::Error::from).doing(|| format!("Cannot read {}", path.display()))
+}
+
+/// Writes a record. `whose` begins its name in a message: "the node's".
+pub(super) fn write_json(path: &Path, record: &impl serde::Serialize, whose: &str) -> Result<()> {
+    let json = serde_json::to_string_pretty(record).map_err(std::io::Error::from);
+    write(path, &json.doing(|| format!("Cannot write {whose} record"))?)
+}
+
 pub(super) fn make_dir(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).doing(|| format!("Cannot make the folder {}", path.display()))
 }

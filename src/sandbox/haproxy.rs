@@ -256,16 +256,12 @@ impl Haproxy {
     }
 
     pub(super) fn read(dir: &Path) -> Result<Self> {
-        let file = dir.join("haproxy.json");
-        serde_json::from_str(&files::read(&file)?)
-            .map_err(std::io::Error::from)
-            .doing(|| format!("Cannot read {}", file.display()))
+        files::read_json(&dir.join("haproxy.json"))
     }
 
     pub(super) fn write_files(&self, nodes: &[Node]) -> Result<()> {
         files::write(&self.config(), &self.config_text(nodes))?;
-        let json = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
-        files::write(&self.dir.join("haproxy.json"), &json.doing(|| "Cannot write HAProxy's record".into())?)
+        files::write_json(&self.dir.join("haproxy.json"), self, "HAProxy's")
     }
 
     fn config_text(&self, nodes: &[Node]) -> String {

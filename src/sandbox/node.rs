@@ -8,7 +8,7 @@ use mysql_async::{Conn, Opts, OptsBuilder};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::error::{Doing, Error, Result, log_tail};
+use super::error::{Error, Result, log_tail};
 use super::files;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
@@ -303,7 +303,7 @@ impl Node {
         Error::Process { who: self.name.clone(), what, said: log_tail(&self.error_log()) }
     }
 
-    fn sql_error(&self, source: mysql_async::Error) -> Error {
+    pub(super) fn sql_error(&self, source: mysql_async::Error) -> Error {
         Error::Sql { node: self.name.clone(), source }
     }
 
@@ -311,15 +311,11 @@ impl Node {
     pub(super) fn write_files(&self) -> Result<()> {
         let (server, _) = Server::find(self.server_dir.as_deref())?;
         files::write(&self.my_cnf(), &self.my_cnf_text(&server))?;
-        let json = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
-        files::write(&self.dir.join("node.json"), &json.doing(|| "Cannot write the node's record".into())?)
+        files::write_json(&self.dir.join("node.json"), self, "the node's")
     }
 
     pub(super) fn read(dir: &Path) -> Result<Self> {
-        let file = dir.join("node.json");
-        serde_json::from_str(&files::read(&file)?)
-            .map_err(std::io::Error::from)
-            .doing(|| format!("Cannot read {}", file.display()))
+        files::read_json(&dir.join("node.json"))
     }
 
     fn my_cnf_text(&self, server: &Server) -> String {

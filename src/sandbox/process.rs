@@ -89,11 +89,11 @@ fn stat(pid: i32) -> Option<(char, u64)> {
 }
 
 /// Whether processes may still be started. Held while one is, so that none slips in after the door was closed.
-static DOOR_CLOSED: Mutex<bool> = Mutex::new(false);
+static SPAWNS_FORBIDDEN: Mutex<bool> = Mutex::new(false);
 
 /// From now on this process starts no server any more: it is about to end.
-pub(super) fn close_the_door() {
-    *DOOR_CLOSED.lock().unwrap_or_else(PoisonError::into_inner) = true;
+pub(super) fn forbid_spawns() {
+    *SPAWNS_FORBIDDEN.lock().unwrap_or_else(PoisonError::into_inner) = true;
 }
 
 /// Starts a child that carries the sandbox's mark, unless this process is about to end.
@@ -102,7 +102,7 @@ pub(super) fn spawn_child(mut command: Command, id: &str, user: &RunAs) -> Resul
     user.apply(&mut command);
     // A process group of its own: Ctrl-C at the terminal must reach this program only, which then decides.
     command.env(MARK, id).process_group(0);
-    let closed = DOOR_CLOSED.lock().unwrap_or_else(PoisonError::into_inner);
+    let closed = SPAWNS_FORBIDDEN.lock().unwrap_or_else(PoisonError::into_inner);
     if *closed {
         return Err(super::Error::Usage("This program is ending and starts nothing new.".into()));
     }

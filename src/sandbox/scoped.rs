@@ -13,7 +13,7 @@ static SCOPED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 #[derive(Debug)]
 pub struct Scoped {
     sandbox: Sandbox,
-    note: Note,
+    cleanup: Cleanup,
 }
 
 impl Scoped {
@@ -32,12 +32,12 @@ impl Scoped {
     /// As [`Sandbox::up`].
     pub(crate) async fn up_at(place: &Place, options: &Options, watch: impl FnMut(UpEvent)) -> Result<Self, Error> {
         // Noted before anything is started, so that a signal in between finds it.
-        let mut note = Note::write(&place.dir);
+        let mut cleanup = Cleanup::write(&place.dir);
         match Sandbox::up(place, options, watch).await {
-            Ok(sandbox) => Ok(Self { sandbox, note }),
+            Ok(sandbox) => Ok(Self { sandbox, cleanup }),
             Err(error) => {
                 // What was there before, or could not come up, is not this value's to take down.
-                note.keep = true;
+                cleanup.keep = true;
                 Err(error)
             }
         }
@@ -45,7 +45,7 @@ impl Scoped {
 
     /// Lets the sandbox live on after all.
     pub fn keep(mut self) -> Sandbox {
-        self.note.keep = true;
+        self.cleanup.keep = true;
         self.sandbox.clone()
     }
 }
@@ -67,7 +67,7 @@ impl DerefMut for Scoped {
 /// Takes down every scoped sandbox of this process, and lets it start no further server: for the moment when it is
 /// about to end, by a signal or otherwise.
 pub fn down_all_scoped() {
-    super::process::close_the_door();
+    super::process::forbid_spawns();
     let dirs = std::mem::take(&mut *scoped());
     for dir in dirs {
         down(&dir);
@@ -99,19 +99,19 @@ pub fn down_all_on_signal() -> std::io::Result<()> {
 
 /// The entry of one sandbox in [`SCOPED`].
 #[derive(Debug)]
-struct Note {
+struct Cleanup {
     dir: PathBuf,
     keep: bool,
 }
 
-impl Note {
+impl Cleanup {
     fn write(dir: &Path) -> Self {
         scoped().push(dir.into());
         Self { dir: dir.into(), keep: false }
     }
 }
 
-impl Drop for Note {
+impl Drop for Cleanup {
     fn drop(&mut self) {
         scoped().retain(|other| *other != self.dir);
         if !self.keep {

@@ -161,9 +161,7 @@ impl Sandbox {
             return Err(Error::Absent(dir.into()));
         }
         files::must_be_ours(dir)?;
-        let record: Record = serde_json::from_str(&files::read(&file)?)
-            .map_err(std::io::Error::from)
-            .doing(|| format!("Cannot read {}", file.display()))?;
+        let record: Record = files::read_json(&file)?;
         let nodes = record.nodes.iter().map(|name| Node::read(&dir.join(name))).collect::<Result<_>>()?;
         let haproxies = record.haproxies.iter().map(|name| Haproxy::read(&dir.join(name))).collect::<Result<_>>()?;
         Ok(Self { record, dir: dir.into(), nodes, haproxies })
@@ -179,8 +177,7 @@ impl Sandbox {
             files::must_be_ours(dir)?;
         }
         // Read bit by bit: whatever is left of it must be enough.
-        let record =
-            files::read(&dir.join("sandbox.json")).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
+        let record = files::read_json::<Record>(&dir.join("sandbox.json")).ok();
         let reserved = ports::all().into_iter().find(|(_, reservation)| reservation.dir == dir);
         let Some(id) = record.as_ref().map(|record| record.id.clone()).or(reserved.map(|(id, _)| id)) else {
             return Err(Error::Absent(dir.into()));
@@ -296,8 +293,7 @@ impl Sandbox {
             haproxy.write_files(&self.nodes)?;
         }
         files::write(&self.schema_toml(), &self.schema_toml_text())?;
-        let json = serde_json::to_string_pretty(&self.record).map_err(std::io::Error::from);
-        files::write(&self.dir.join("sandbox.json"), &json.doing(|| "Cannot write the sandbox's record".into())?)
+        files::write_json(&self.dir.join("sandbox.json"), &self.record, "the sandbox's")
     }
 
     /// Makes the data of all nodes: node 1 is initialised, becomes a cluster of one for a moment so that its data

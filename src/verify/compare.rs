@@ -69,7 +69,7 @@ pub fn compare(snapshots: &[(String, SchemaSnapshot)]) -> Comparison {
         unreadable: Vec::new(),
     };
     for object in objects {
-        let mut forms: Vec<Form<'_>> = Vec::new();
+        let mut forms: Vec<Variant<'_>> = Vec::new();
         for (node, snapshot) in snapshots {
             let definition = snapshot.objects.get(object);
             if let Some(Definition::Unreadable(why)) = definition {
@@ -78,7 +78,7 @@ pub fn compare(snapshots: &[(String, SchemaSnapshot)]) -> Comparison {
             }
             match forms.iter_mut().find(|form| form.definition == definition) {
                 Some(form) => form.nodes.push(node.clone()),
-                None => forms.push(Form { definition, nodes: vec![node.clone()] }),
+                None => forms.push(Variant { definition, nodes: vec![node.clone()] }),
             }
         }
         if forms.len() > 1 {
@@ -89,20 +89,21 @@ pub fn compare(snapshots: &[(String, SchemaSnapshot)]) -> Comparison {
 }
 
 /// Nodes that define an object in the same way; `None` when they do not have it.
-struct Form<'a> {
+struct Variant<'a> {
     definition: Option<&'a Definition>,
     nodes: Vec<String>,
 }
 
-fn difference(object: &Object, mut forms: Vec<Form<'_>>, nodes: usize) -> Difference {
+fn difference(object: &Object, mut forms: Vec<Variant<'_>>, nodes: usize) -> Difference {
     // Stable, so that among groups of one size the order of the nodes decides.
     forms.sort_by_key(|form| std::cmp::Reverse(form.nodes.len()));
     let majority = forms[0].nodes.len() * 2 > nodes;
     let reference = &forms[0];
-    let text = |form: &Form<'_>| form.definition.and_then(Definition::text).map(|text| text + "\n").unwrap_or_default();
+    let text =
+        |form: &Variant<'_>| form.definition.and_then(Definition::text).map(|text| text + "\n").unwrap_or_default();
     let (mut diff, mut repair) = (String::new(), Vec::new());
     for form in &forms[1..] {
-        let label = |form: &Form<'_>| match form.definition {
+        let label = |form: &Variant<'_>| match form.definition {
             Some(_) => form.nodes.join(", "),
             None => format!("{} (does not exist)", form.nodes.join(", ")),
         };

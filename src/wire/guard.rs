@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::net::{UnixListener, UnixStream};
 
-use super::login::{Login, Refusal, log_in};
+use super::login::{Login, LoginRefusal, log_in};
 use super::{Encryption, Wire};
 use crate::config::Address;
 
@@ -35,13 +35,13 @@ pub(crate) async fn connect(opts: Opts, address: &Address, encryption: &Encrypti
     let (conn, login) = tokio::join!(conn, pass);
     match login? {
         Login::Accepted(..) | Login::Refused => conn,
-        Login::Stopped(Refusal::Unencrypted) => Err(DriverError::NoClientSslFlagFromServer.into()),
-        Login::Stopped(Refusal::WantsPassword) => Err(DriverError::CleartextPluginDisabled.into()),
+        Login::Stopped(LoginRefusal::Unencrypted) => Err(DriverError::NoClientSslFlagFromServer.into()),
+        Login::Stopped(LoginRefusal::WantsPassword) => Err(DriverError::CleartextPluginDisabled.into()),
         // As rustls reports what does not hold.
-        Login::Stopped(Refusal::Encryption(why)) => {
+        Login::Stopped(LoginRefusal::Encryption(why)) => {
             Err(IoError::Io(io::Error::new(io::ErrorKind::InvalidData, why)).into())
         }
-        Login::Stopped(Refusal::Client(why)) => Err(io::Error::other(why).into()),
+        Login::Stopped(LoginRefusal::Client(why)) => Err(io::Error::other(why).into()),
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct Greeting {
 
 /// Why a login was not passed on, although the node has not refused it.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum LoginRefusal {
     /// The client asks for something that cannot be relayed.
     Client(&'static str),
     /// The node offers no encryption, and the settings demand it.
@@ -43,7 +43,7 @@ pub(crate) enum Refusal {
     WantsPassword,
 }
 
-impl std::fmt::Display for Refusal {
+impl std::fmt::Display for LoginRefusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Client(why) => f.write_str(why),
@@ -123,7 +123,7 @@ pub(crate) enum Login {
     /// It has not; the client knows why.
     Refused,
     /// It was not passed on, and the client knows it.
-    Stopped(Refusal),
+    Stopped(LoginRefusal),
 }
 
 /// Passes a login through.
@@ -157,13 +157,13 @@ async fn begin(
     node: &mut Wire,
     encryption: &Encryption,
     greeting: &Greeting,
-) -> io::Result<Result<(Agreed, u8), Refusal>> {
+) -> io::Result<Result<(Agreed, u8), LoginRefusal>> {
     let agreed = match agreed(&login.payload) {
         Ok(agreed) => agreed,
-        Err(why) => return Ok(Err(Refusal::Client(why))),
+        Err(why) => return Ok(Err(LoginRefusal::Client(why))),
     };
     let Some((connector, name)) = encryption.wanted().filter(|_| greeting.encrypts) else {
-        return Ok(if encryption.required { Err(Refusal::Unencrypted) } else { Ok((agreed, 0)) });
+        return Ok(if encryption.required { Err(LoginRefusal::Unencrypted) } else { Ok((agreed, 0)) });
     };
     // The node first gets the beginning of the login, as a wish to encrypt.
     login.payload[1] |= 0x08;
@@ -171,7 +171,7 @@ async fn begin(
     node.send(&packets(login.number, wish)).await?;
     Ok(match node.encrypt(connector, name).await {
         Ok(()) => Ok((agreed, 1)),
-        Err(why) => Err(Refusal::Encryption(why)),
+        Err(why) => Err(LoginRefusal::Encryption(why)),
     })
 }
 
@@ -186,12 +186,12 @@ pub(crate) async fn converse(
     node: &mut Wire,
     ahead: u8,
     proven: bool,
-) -> io::Result<Result<bool, Refusal>> {
+) -> io::Result<Result<bool, LoginRefusal>> {
     loop {
         let said = node.message().await?;
         let number = said.number.wrapping_sub(ahead);
         if said.payload.starts_with(GIVE_PASSWORD) && !proven {
-            let refusal = Refusal::WantsPassword;
+            let refusal = LoginRefusal::WantsPassword;
             client.send(&error(number, 1043, "08S01", &refusal.to_string())).await?;
             return Ok(Err(refusal));
         }
@@ -209,11 +209,7 @@ pub(crate) async fn converse(
 
 /// An error as a server sends it.
 pub(crate) fn error(number: u8, code: u16, state: &str, text: &str) -> Vec<u8> {
-    let mut payload = vec![0xFF];
-    payload.extend_from_slice(&code.to_le_bytes());
-    payload.push(b'#');
-    payload.extend_from_slice(state.as_bytes());
-    payload.extend_from_slice(text.as_bytes());
+    let payload = [&[0xFF][..], &code.to_le_bytes(), b"#", state.as_bytes(), text.as_bytes()].concat();
     packets(number, &payload)
 }
 

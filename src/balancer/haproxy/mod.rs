@@ -84,6 +84,10 @@ impl FoundServer {
     fn drained(&self) -> &'static str {
         if self.admin & admin::FORCED_MAINTENANCE != 0 { "maint" } else { "drain" }
     }
+
+    fn among<'a>(&self, servers: &'a [Server]) -> Option<&'a Server> {
+        servers.iter().find(|server| server.backend == self.backend && server.is(&self.server))
+    }
 }
 
 /// The process of a HAProxy that a command is for.
@@ -263,6 +267,13 @@ impl HaProxy {
         Error::new(trouble, &self.label, message)
     }
 
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+        match saved {
+            SavedState::Haproxy(found) => Ok(found),
+            _ => Err(super::other_kind(&self.label)),
+        }
+    }
+
     async fn check_level(&self, process: Process) -> Result<(), Error> {
         let level = self.socket.ask(&format!("{}show cli level", process.prefix())).await?;
         if level.trim() == "admin" { Ok(()) } else { Err(self.forbidden(level.lines().next().unwrap_or("unknown"))) }
@@ -303,7 +314,7 @@ impl HaProxy {
     async fn set_drain(&self, node: &str, found: &BeforeDrain) -> Result<(), Error> {
         let (process, _, servers) = self.current().await?;
         for server in self.places(node, &servers)? {
-            let name = format!("{}/{}", server.backend, server.name);
+            let name = server.full_name();
             // First the agent: one that answers `ready` ends a drain and a maintenance alike.
             if server.agent {
                 self.set(process, &format!("disable agent {name}")).await?;
@@ -407,12 +418,6 @@ impl BeforeDrain {
     }
 }
 
-impl FoundServer {
-    fn among<'a>(&self, servers: &'a [Server]) -> Option<&'a Server> {
-        servers.iter().find(|server| server.backend == self.backend && server.is(&self.server))
-    }
-}
-
 fn keeps_away(server: &Server) -> bool {
     server.admin & (admin::DRAIN | admin::MAINTENANCE) != 0
 }
@@ -431,7 +436,7 @@ fn standing(server: &Server) -> Standing {
 
 fn place(server: &Server) -> Place {
     Place {
-        name: format!("{}/{}", server.backend, server.name),
+        name: server.full_name(),
         standing: standing(server),
         status: server.status.clone(),
         weight: Some(server.weight),
@@ -500,15 +505,6 @@ impl Balancer for HaProxy {
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
         Box::pin(async move { self.missing_of(self.found(saved)?).await })
-    }
-}
-
-impl HaProxy {
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
-        match saved {
-            SavedState::Haproxy(found) => Ok(found),
-            _ => Err(super::other_kind(&self.label)),
-        }
     }
 }
 

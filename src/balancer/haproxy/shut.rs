@@ -38,11 +38,6 @@ impl FoundServer {
     }
 }
 
-/// What commands call it.
-fn name_of(server: &Server) -> String {
-    format!("{}/{}", server.backend, server.name)
-}
-
 impl HaProxy {
     /// Puts what is drained and empty into maintenance. Returns what has to be put back from then on, where anything was changed.
     /// What somebody has put there already stays as it is, and so does a server without a weight, which cannot be marked.
@@ -53,7 +48,7 @@ impl HaProxy {
         let mut changed = false;
         for was in after.servers.iter_mut().filter(|was| was.weight != 0) {
             let Some(is) = was.among(&servers).filter(|is| is.admin & admin::FORCED_MAINTENANCE == 0) else { continue };
-            let name = name_of(is);
+            let name = is.full_name();
             if !was.is_marked(is) {
                 // Somebody may have changed it while the sessions were leaving.
                 (was.weight, was.configured) = (is.weight, is.weight == is.initial_weight);
@@ -130,7 +125,7 @@ impl HaProxy {
         is: &Server,
         pid: Option<u32>,
     ) -> Result<(), Error> {
-        let name = name_of(is);
+        let name = is.full_name();
         if was.is_shut(is, pid) {
             self.set(process, &format!("set server {name} state drain")).await?;
         }
@@ -169,7 +164,7 @@ impl HaProxy {
                 format!("{} is no longer in HAProxy (was it reloaded with another configuration?).", was.name()),
             )
         })?;
-        let name = name_of(is);
+        let name = is.full_name();
         let pid = self.pid(process).await?;
         let shut = was.is_shut(is, pid);
         self.reopen_one(process, was, is, pid).await?;

@@ -41,6 +41,11 @@ impl Server {
     pub(super) fn is(&self, name: &str) -> bool {
         self.name == name || self.address == name
     }
+
+    /// `backend/name`, as commands take it.
+    pub(super) fn full_name(&self) -> String {
+        format!("{}/{}", self.backend, self.name)
+    }
 }
 
 /// The bits of `srv_admin_state` (`enum srv_admin` in HAProxy's `server-t.h`).

@@ -99,7 +99,7 @@ impl Server {
 }
 
 /// What is asked of the REST API.
-enum Verb {
+enum HttpMethod {
     Get,
     Put,
     Patch(Value),
@@ -151,7 +151,7 @@ impl MaxScale {
         Ok(config.into())
     }
 
-    async fn request(&self, verb: Verb, path: &str) -> Result<HttpResponse, Error> {
+    async fn request(&self, verb: HttpMethod, path: &str) -> Result<HttpResponse, Error> {
         let agent = self.agent()?;
         let who = self.user.as_deref().unwrap_or("the token");
         let password = self.password.get(&self.label, who).await?;
@@ -168,14 +168,14 @@ impl MaxScale {
         };
         let authorization = SecretString::from(authorization);
         let url = format!("{}{path}", self.url);
-        tracing::info!(balancer = self.label, change = !matches!(verb, Verb::Get), url, "MaxScale request");
+        tracing::info!(balancer = self.label, change = !matches!(verb, HttpMethod::Get), url, "MaxScale request");
         let sent = url.clone();
         let answer = tokio::task::spawn_blocking(move || {
             let secret = authorization.expose_secret();
             let mut response = match verb {
-                Verb::Get => agent.get(&sent).header("Authorization", secret).call()?,
-                Verb::Put => agent.put(&sent).header("Authorization", secret).send_empty()?,
-                Verb::Patch(body) => agent
+                HttpMethod::Get => agent.get(&sent).header("Authorization", secret).call()?,
+                HttpMethod::Put => agent.put(&sent).header("Authorization", secret).send_empty()?,
+                HttpMethod::Patch(body) => agent
                     .patch(&sent)
                     .header("Authorization", secret)
                     .content_type("application/json")
@@ -201,7 +201,7 @@ impl MaxScale {
     }
 
     async fn get(&self, path: &str) -> Result<Value, Error> {
-        let answer = self.request(Verb::Get, path).await?;
+        let answer = self.request(HttpMethod::Get, path).await?;
         if answer.status == 200 { Ok(answer.body) } else { Err(self.refused("GET", path, &answer)) }
     }
 
@@ -268,7 +268,7 @@ impl MaxScale {
     async fn usable(&self) -> Result<View, Error> {
         // A user of type `basic` may look and not touch; that would show only at the first drain.
         if let Some(user) = &self.user {
-            let answer = self.request(Verb::Get, &format!("/v1/users/inet/{user}")).await?;
+            let answer = self.request(HttpMethod::Get, &format!("/v1/users/inet/{user}")).await?;
             if answer.body.pointer("/data/attributes/account").and_then(Value::as_str) == Some("basic") {
                 return Err(self
                     .error(Trouble::Forbidden, format!("MaxScale's user {user} is of type basic, which may only read."))
@@ -331,7 +331,7 @@ impl MaxScale {
         shown: impl Fn(&Server) -> bool,
     ) -> Result<(), Error> {
         let path = format!("/v1/servers/{}/{verb}?state={state}", percent(&found.server));
-        let answer = self.request(Verb::Put, &path).await?;
+        let answer = self.request(HttpMethod::Put, &path).await?;
         if !matches!(answer.status, 200 | 204) {
             return Err(self.refused("PUT", &path, &answer));
         }

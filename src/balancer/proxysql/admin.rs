@@ -21,7 +21,7 @@ pub(super) type Record = BTreeMap<String, Option<String>>;
 
 /// Where and as whom to connect.
 #[derive(Clone, Debug)]
-pub(super) struct Login {
+pub(super) struct AdminLogin {
     pub label: String,
     pub host: String,
     pub port: u16,
@@ -29,7 +29,7 @@ pub(super) struct Login {
     pub timeout: Duration,
 }
 
-impl Login {
+impl AdminLogin {
     fn error(&self, trouble: Trouble, message: String) -> Error {
         Error::new(trouble, &self.label, message)
     }
@@ -79,7 +79,7 @@ impl Login {
 
 /// A connection to the admin port. After an error other than the server's own it holds no connection any more.
 pub(super) struct Admin {
-    login: Login,
+    login: AdminLogin,
     conn: Option<Conn>,
 }
 

@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::admin::Record;
-use super::servers::{Server, ServerRow};
+use super::servers::{Server, ServerRow, at};
 use crate::balancer::Standing;
 
 /// An active row of `runtime_mysql_galera_hostgroups`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Group {
+pub(super) struct GaleraGroup {
     pub writer: u32,
     pub backup: u32,
     pub reader: u32,
@@ -28,7 +28,7 @@ pub(super) struct Group {
     pub backups_read: bool,
 }
 
-impl Group {
+impl GaleraGroup {
     /// Reads a row; `None` when it is not of that table. The outer `None` of an inactive row is in `Some(None)`.
     pub(super) fn read(record: &Record) -> Option<Option<Self>> {
         let number = |column: &str| record.get(column)?.as_deref()?.parse::<u32>().ok();
@@ -59,7 +59,7 @@ pub(super) struct Tables {
     /// `runtime_mysql_servers`: what is in force, after the monitors have had their say.
     pub runtime: Vec<ServerRow>,
     /// The active Galera groups.
-    pub groups: Vec<Group>,
+    pub groups: Vec<GaleraGroup>,
     /// Host groups that other monitors lay out: those of replication, for one.
     #[serde(default)]
     pub moved: BTreeSet<u32>,
@@ -82,12 +82,12 @@ impl Tables {
         self.groups_of(server).next().is_some()
     }
 
-    fn group(&self, hostgroup: u32) -> Option<&Group> {
+    fn group(&self, hostgroup: u32) -> Option<&GaleraGroup> {
         self.groups.iter().find(|group| group.has(hostgroup))
     }
 
     /// The Galera groups in which the server stands.
-    fn groups_of<'a>(&'a self, server: Server<'a>) -> impl Iterator<Item = &'a Group> {
+    fn groups_of<'a>(&'a self, server: Server<'a>) -> impl Iterator<Item = &'a GaleraGroup> {
         self.groups.iter().filter(move |group| self.of(server).any(|row| group.has(row.hostgroup)))
     }
 
@@ -110,7 +110,7 @@ impl Tables {
 
     /// A server that stands in one Galera group with `node` and is not where a healthy one belongs.
     pub(super) fn astray(&self, node: Server<'_>) -> Option<String> {
-        let groups: Vec<&Group> = self.groups_of(node).collect();
+        let groups: Vec<&GaleraGroup> = self.groups_of(node).collect();
         self.live().filter(|row| row.server() != node).find_map(|row| {
             let group = groups.iter().find(|group| group.has(row.hostgroup))?;
             let waits_as_backup =
@@ -196,7 +196,6 @@ impl Tables {
     /// `mysql_servers` without what a LOAD of this program leaves there when it is cut off half-way: for a moment the table
     /// holds what is in force, with the rows that a monitor has made.
     fn settled(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
-        let at = |rows: &[ServerRow], row: &ServerRow| rows.iter().find(|other| other.key() == row.key()).cloned();
         let ours = |row: &ServerRow| {
             found.of(row.server()).any(|was| {
                 row.attributes() == was.attributes()
@@ -215,14 +214,14 @@ impl Tables {
                     let is_made = is_drained || at(&found.runtime, row).is_some();
                     return (!is_made).then(|| row.clone());
                 };
-                let was = if is_drained { was.zeroed() } else { was };
+                let was = if is_drained { was.zeroed() } else { was.clone() };
                 let status = if row.status == "SHUNNED" { was.status.clone() } else { row.status.clone() };
                 Some(ServerRow { status, ..was })
             })
             .collect();
         // What was published lacks the rows that no monitor lets come into force.
         let stands_in = |was: &ServerRow| {
-            let is_heir = |group: &Group| {
+            let is_heir = |group: &GaleraGroup| {
                 let has_node = |row: &ServerRow| row.server() == node && row.hostgroup == group.backup;
                 was.hostgroup == group.backup && self.memory.iter().any(has_node)
             };
@@ -264,7 +263,7 @@ impl Tables {
     pub(super) fn given(&self, found: &Tables, node: Server<'_>) -> Given {
         let rows = self.memory.iter().filter(|row| row.server() == node && self.group(row.hostgroup).is_some());
         rows.map(|row| {
-            let was = found.memory.iter().find(|was| was.key() == row.key());
+            let was = at(&found.memory, row);
             let new =
                 |value: fn(&ServerRow) -> u64| Some(value(row)).filter(|new| *new > 0 && was.map(value) != Some(*new));
             ((row.hostgroup, row.host.clone(), row.port), (new(|row| row.weight), new(|row| row.max_connections)))
@@ -274,7 +273,7 @@ impl Tables {
 
     /// A row that only a monitor has made has what its server was given elsewhere.
     fn given_to(&self, row: &ServerRow, given: &Given) -> (Option<u64>, Option<u64>) {
-        let is_listed = self.memory.iter().any(|own| own.key() == row.key());
+        let is_listed = at(&self.memory, row).is_some();
         let of_it = given.iter().filter(|((hostgroup, host, port), _)| {
             (host.as_str(), *port) == row.server() && (!is_listed || *hostgroup == row.hostgroup)
         });
@@ -295,7 +294,7 @@ impl Tables {
             if row.server() == node { self.repaired(&row, &found.runtime, given) } else { row }
         };
         let now: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
-        let groups: Vec<&Group> = found.groups_of(node).filter(|group| self.groups.contains(group)).collect();
+        let groups: Vec<&GaleraGroup> = found.groups_of(node).filter(|group| self.groups.contains(group)).collect();
         let grouped = |row: &&ServerRow| groups.iter().any(|group| group.has(row.hostgroup));
         // A server that has fallen ill meanwhile stays where the monitor has put it.
         let healthy = |server: Server<'_>| {
@@ -340,7 +339,7 @@ impl Tables {
 
 /// When `node` is the only writer of the group that takes sessions, the heaviest backup takes its place, as the
 /// monitor itself would choose: in the same LOAD, so that the group is never without a writer and never has two.
-fn hand_over(group: &Group, node: Server<'_>, tables: &Tables, image: &mut Vec<ServerRow>) -> Result<(), String> {
+fn hand_over(group: &GaleraGroup, node: Server<'_>, tables: &Tables, image: &mut Vec<ServerRow>) -> Result<(), String> {
     let writes = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
     let Some(writer) = tables.of(node).find(|row| writes(row)) else { return Ok(()) };
     if image.iter().any(|row| writes(row) && row.server() != node && row.is_usable()) {
@@ -381,8 +380,14 @@ mod tests {
     }
 
     fn galera(memory: &str, runtime: &str) -> Tables {
-        let groups =
-            vec![Group { writer: 10, backup: 20, reader: 30, offline: 9999, max_writers: 1, backups_read: false }];
+        let groups = vec![GaleraGroup {
+            writer: 10,
+            backup: 20,
+            reader: 30,
+            offline: 9999,
+            max_writers: 1,
+            backups_read: false,
+        }];
         Tables { groups, ..plain(memory, runtime) }
     }
 

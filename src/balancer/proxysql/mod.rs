@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::admin::{Admin, Login, Record};
-use self::layout::{Given, Group, Tables};
+use self::admin::{Admin, AdminLogin, Record};
+use self::layout::{GaleraGroup, Given, Tables};
 use self::servers::{Server, ServerRow, carried, changes, quote};
 use super::password::Password;
 use super::{Balancer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Trouble, View, Watch};
@@ -27,7 +27,7 @@ const BETWEEN: Duration = Duration::from_millis(200);
 
 /// What is done with a server.
 #[derive(Clone, Copy)]
-enum Change {
+enum Direction {
     Drain,
     Return,
 }
@@ -55,7 +55,7 @@ const MOVED: &str = "\
 
 /// One ProxySQL.
 pub(super) struct ProxySql {
-    login: Login,
+    login: AdminLogin,
     password: Arc<Password>,
     /// Only these host groups; all in which a node stands when empty.
     hostgroups: BTreeSet<u32>,
@@ -92,7 +92,7 @@ impl ProxySql {
         servers: BTreeMap<String, (String, u16)>,
         timeout: Duration,
     ) -> Self {
-        let login = Login { label, host, port, user, timeout };
+        let login = AdminLogin { label, host, port, user, timeout };
         Self { login, password, hostgroups: hostgroups.into_iter().collect(), servers, given: Mutex::default() }
     }
 
@@ -103,6 +103,10 @@ impl ProxySql {
 
     fn error(&self, trouble: Trouble, message: impl Into<String>) -> Error {
         Error::new(trouble, &self.login.label, message)
+    }
+
+    fn unexpected_format(&self, table: &str) -> Error {
+        self.error(Trouble::Unreachable, format!("ProxySQL's table {table} has an unexpected format."))
     }
 
     fn server(&self, node: &str) -> Result<Server<'_>, Error> {
@@ -120,28 +124,16 @@ impl ProxySql {
     }
 
     async fn server_rows(&self, admin: &mut Admin, table: &str) -> Result<Vec<ServerRow>, Error> {
-        admin
-            .rows(&format!("SELECT * FROM {table} ORDER BY hostgroup_id, hostname, port"))
-            .await?
-            .into_iter()
-            .map(ServerRow::read)
-            .collect::<Option<_>>()
-            .ok_or_else(|| {
-                self.error(Trouble::Unreachable, format!("ProxySQL's table {table} has an unexpected format."))
-            })
+        let rows = admin.rows(&format!("SELECT * FROM {table} ORDER BY hostgroup_id, hostname, port")).await?;
+        rows.into_iter().map(ServerRow::read).collect::<Option<_>>().ok_or_else(|| self.unexpected_format(table))
     }
 
     async fn tables(&self, admin: &mut Admin) -> Result<Tables, Error> {
         let memory = self.server_rows(admin, "mysql_servers").await?;
         let runtime = self.server_rows(admin, "runtime_mysql_servers").await?;
         let groups = admin.rows("SELECT * FROM runtime_mysql_galera_hostgroups").await?;
-        let groups = groups.iter().map(Group::read).collect::<Option<Vec<_>>>().ok_or_else(|| {
-            self.error(
-                Trouble::Unreachable,
-                "ProxySQL's table runtime_mysql_galera_hostgroups has an unexpected \
-                                              format.",
-            )
-        })?;
+        let groups: Option<Vec<_>> = groups.iter().map(GaleraGroup::read).collect();
+        let groups = groups.ok_or_else(|| self.unexpected_format("runtime_mysql_galera_hostgroups"))?;
         let moved = admin.rows(MOVED).await?.into_iter().flat_map(Record::into_values).flatten();
         let moved = moved.filter_map(|hostgroup| hostgroup.parse().ok()).collect();
         Ok(Tables { memory, runtime, groups: groups.into_iter().flatten().collect(), moved })
@@ -212,13 +204,13 @@ impl ProxySql {
     }
 
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
-    async fn change(&self, found: &BeforeDrain, change: Change) -> Result<(), Error> {
+    async fn change(&self, found: &BeforeDrain, change: Direction) -> Result<(), Error> {
         let mut admin = self.connect().await?;
         let mut attempt = 1;
         let result = loop {
             let result = match change {
-                Change::Drain => self.set_drain_by(&mut admin, found).await,
-                Change::Return => self.put_back_by(&mut admin, found).await,
+                Direction::Drain => self.set_drain_by(&mut admin, found).await,
+                Direction::Return => self.put_back_by(&mut admin, found).await,
             };
             if attempt == ATTEMPTS || !matches!(&result, Err(error) if error.trouble == Trouble::NotObeyed) {
                 break result;
@@ -262,9 +254,8 @@ impl ProxySql {
 
     async fn pool(&self, admin: &mut Admin) -> Result<Vec<Pool>, Error> {
         let rows = admin.rows("SELECT * FROM stats_mysql_connection_pool").await?;
-        rows.iter().map(Pool::read).collect::<Option<_>>().ok_or_else(|| {
-            self.error(Trouble::Unreachable, "ProxySQL's table stats_mysql_connection_pool has an unexpected format.")
-        })
+        let pool: Option<_> = rows.iter().map(Pool::read).collect();
+        pool.ok_or_else(|| self.unexpected_format("stats_mysql_connection_pool"))
     }
 
     async fn view(&self, admin: &mut Admin) -> Result<View, Error> {
@@ -351,10 +342,6 @@ impl ProxySql {
         tables.drained(server, |hostgroup| self.ours(hostgroup)).map_err(|why| self.error(Trouble::Refused, why))
     }
 
-    async fn set_drain(&self, found: &BeforeDrain) -> Result<(), Error> {
-        self.change(found, Change::Drain).await
-    }
-
     async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let server = found.server();
         let tables = self.tables(admin).await?;
@@ -377,10 +364,10 @@ impl ProxySql {
         if self.holds(&now, server) {
             return Ok(());
         }
-        let rows: Vec<String> = now.of(server).map(described).collect();
+        let rows = described(now.of(server));
         Err(self.error(
             Trouble::NotObeyed,
-            format!("ProxySQL took the drain of {}:{} but shows {}.", found.host, found.port, rows.join("; ")),
+            format!("ProxySQL took the drain of {}:{} but shows {rows}.", found.host, found.port),
         ))
     }
 
@@ -425,7 +412,7 @@ impl ProxySql {
     }
 
     async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let result = self.change(found, Change::Return).await;
+        let result = self.change(found, Direction::Return).await;
         if result.is_ok() {
             let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
             given.retain(|(_, host, port), _| (host.as_str(), *port) != found.server());
@@ -436,14 +423,7 @@ impl ProxySql {
                 found.host,
                 found.port,
                 self.login.label,
-                found
-                    .tables
-                    .memory
-                    .iter()
-                    .filter(|row| row.server() == found.server())
-                    .map(described)
-                    .collect::<Vec<_>>()
-                    .join("; ")
+                described(found.tables.memory.iter().filter(|row| row.server() == found.server()))
             );
             error.left(left)
         })
@@ -465,10 +445,10 @@ impl ProxySql {
         let image = now.returned(was, server, &given);
         let back = self.publish(admin, &now, &image, &end).await?;
         if !back.is_back(was, server, &given) {
-            let rows: Vec<String> = back.of(server).map(described).collect();
+            let rows = described(back.of(server));
             return Err(self.error(
                 Trouble::NotObeyed,
-                format!("{}:{} should be back, and ProxySQL shows {}.", found.host, found.port, rows.join("; ")),
+                format!("{}:{} should be back, and ProxySQL shows {rows}.", found.host, found.port),
             ));
         }
         Ok(())
@@ -485,8 +465,7 @@ impl ProxySql {
             Some(Standing::Backup) => is.is_some_and(Standing::is_usable),
             _ => true,
         };
-        let rows = || now.of(found.server()).map(described).collect::<Vec<_>>().join("; ");
-        Ok((!enough).then(|| format!("{}:{} is {}", found.host, found.port, rows())))
+        Ok((!enough).then(|| format!("{}:{} is {}", found.host, found.port, described(now.of(found.server())))))
     }
 }
 
@@ -527,8 +506,14 @@ fn place(tables: &Tables, row: &ServerRow, pool: &[Pool]) -> Place {
     }
 }
 
-fn described(row: &ServerRow) -> String {
-    format!("host group {} {} weight {} max_connections {}", row.hostgroup, row.status, row.weight, row.max_connections)
+fn described<'a>(rows: impl Iterator<Item = &'a ServerRow>) -> String {
+    let one = |row: &ServerRow| {
+        format!(
+            "host group {} {} weight {} max_connections {}",
+            row.hostgroup, row.status, row.weight, row.max_connections
+        )
+    };
+    rows.map(one).collect::<Vec<_>>().join("; ")
 }
 
 impl Balancer for ProxySql {
@@ -583,7 +568,7 @@ impl Balancer for ProxySql {
     }
 
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.set_drain(self.found(saved)?).await })
+        Box::pin(async move { self.change(self.found(saved)?, Direction::Drain).await })
     }
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {

@@ -116,12 +116,17 @@ pub(super) fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
+/// The row of the same server and host group.
+pub(super) fn at<'a>(rows: &'a [ServerRow], row: &ServerRow) -> Option<&'a ServerRow> {
+    rows.iter().find(|other| other.key() == row.key())
+}
+
 /// The statements that turn `from` into `to` in the memory table, one row each: first what is changed, then what is
 /// new, at last what goes, so that no server is missing in between.
 pub(super) fn changes(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
     let mut sql = Vec::new();
     for new in to {
-        if let Some(old) = from.iter().find(|old| old.key() == new.key()) {
+        if let Some(old) = at(from, new) {
             let before = old.columns();
             let set: Vec<String> = new
                 .columns()
@@ -134,11 +139,11 @@ pub(super) fn changes(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
             }
         }
     }
-    for new in to.iter().filter(|new| !from.iter().any(|old| old.key() == new.key())) {
+    for new in to.iter().filter(|new| at(from, new).is_none()) {
         let (names, values): (Vec<&str>, Vec<String>) = new.columns().into_iter().unzip();
         sql.push(format!("INSERT INTO mysql_servers ({}) VALUES ({})", names.join(","), values.join(",")));
     }
-    for old in from.iter().filter(|old| !to.iter().any(|new| old.key() == new.key())) {
+    for old in from.iter().filter(|old| at(to, old).is_none()) {
         sql.push(format!("DELETE FROM mysql_servers WHERE {}", old.condition()));
     }
     sql
@@ -146,9 +151,6 @@ pub(super) fn changes(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
 
 /// `now` as it must be once `from` has become `to` there: what somebody else has changed besides is theirs.
 pub(super) fn carried(from: &[ServerRow], to: &[ServerRow], now: &[ServerRow]) -> BTreeSet<ServerRow> {
-    fn at<'a>(rows: &'a [ServerRow], row: &ServerRow) -> Option<&'a ServerRow> {
-        rows.iter().find(|other| other.key() == row.key())
-    }
     let new = to.iter().filter(|row| at(from, row).is_none() && at(now, row).is_none());
     let kept = now.iter().filter_map(|row| match (at(from, row), at(to, row)) {
         (Some(_), None) => None,

@@ -1,13 +1,13 @@
 //! Looks at the nodes: everything about a node in a handful of round trips, however many tables it has.
 
-mod at_work;
+mod activity;
 mod filename;
 mod node;
 mod tables;
 
 use std::time::Duration;
 
-pub use at_work::{Signs, Waiting};
+pub use activity::{Signs, Waiting};
 pub use tables::{Tables, TablesSeen, tables};
 
 use super::{ClusterError, Connector, Node, Session};
@@ -56,7 +56,7 @@ pub(crate) async fn watch_all(connector: &Connector, nodes: &mut [NodeObservatio
 /// # Errors
 /// When the node cannot be asked.
 pub(crate) async fn signs_of_locks(session: &mut Session) -> Result<Signs, ClusterError> {
-    at_work::signs(session).await
+    activity::signs(session).await
 }
 
 /// Why a fact is not there, with the GRANT that would show it when a privilege is what is missing.

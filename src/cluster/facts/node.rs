@@ -1,9 +1,9 @@
-//! One node: settings, status, and who is at work.
+//! One node: settings, status, and activity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::at_work;
+use super::activity;
 use super::unseen;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::Grant;
@@ -78,19 +78,16 @@ pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterEr
     facts(session, &status, &variables)
 }
 
-async fn status_and_settings(session: &mut Session) -> Result<(Named, Named), ClusterError> {
-    let sets = session.query_all(&format!("{STATUS}; SHOW GLOBAL VARIABLES")).await?;
-    let [status, variables] = &sets[..] else {
-        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "two results were expected".into() });
-    };
-    Ok((Named::new(session.node(), status)?, Named::new(session.node(), variables)?))
+async fn status_and_settings(session: &mut Session) -> Result<(Variables, Variables), ClusterError> {
+    let [status, variables] = session.query_sets(&format!("{STATUS}; SHOW GLOBAL VARIABLES")).await?;
+    Ok((Variables::new(session.node(), &status)?, Variables::new(session.node(), &variables)?))
 }
 
 /// What status and settings say; everything else is unseen.
-fn facts(session: &Session, status: &Named, variables: &Named) -> Result<NodeFacts, ClusterError> {
+fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result<NodeFacts, ClusterError> {
     let options = provider_options(variables.get("wsrep_provider_options").unwrap_or_default());
     let size: u64 = status.number("wsrep_cluster_size")?;
-    let nobody_looked = || Unseen { why: "not checked".to_owned(), grant: None };
+    let not_checked = || Unseen { why: "not checked".to_owned(), grant: None };
     Ok(NodeFacts {
         version: session.version()?,
         version_text: session.version_text().to_owned(),
@@ -129,17 +126,17 @@ fn facts(session: &Session, status: &Named, variables: &Named) -> Result<NodeFac
         rates: Rates::default(),
         globals: globals(variables),
         provider_options: options,
-        replicas: Err(nobody_looked()),
+        replicas: Err(not_checked()),
         follows: false,
-        blockers: Err(nobody_looked()),
-        lock_holders: Err(nobody_looked()),
+        blockers: Err(not_checked()),
+        lock_holders: Err(not_checked()),
         in_use: Vec::new(),
-        activity: Err(nobody_looked()),
-        client_sessions: Err(nobody_looked()),
+        activity: Err(not_checked()),
+        client_sessions: Err(not_checked()),
         idle: Vec::new(),
-        disk_free: Err(nobody_looked()),
+        disk_free: Err(not_checked()),
         account: session.account().to_owned(),
-        privileges: Err(nobody_looked()),
+        privileges: Err(not_checked()),
         grants: Vec::new(),
     })
 }
@@ -148,17 +145,17 @@ fn facts(session: &Session, status: &Named, variables: &Named) -> Result<NodeFac
 pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<NodeFacts, ClusterError> {
     let began = Instant::now();
     let (first, variables) = status_and_settings(session).await?;
-    let people = at_work::people(session).await?;
-    let locks = at_work::metadata_locks(session).await?;
-    let open_before = at_work::open_tables(session).await?;
+    let threads = activity::threads(session).await?;
+    let locks = activity::metadata_locks(session).await?;
+    let open_before = activity::open_tables(session).await?;
     let disk_free = disk_free(session, variables.get("datadir").unwrap_or_default()).await?;
     let (privileges, grants) = privileges(session).await?;
     tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
     let last = status(session).await?;
     let seen = facts(session, &last, &variables)?;
     let rates = seen.counters.since(&counters(&first)?, began.elapsed().as_secs_f64());
-    // A second look at who is at work: between two rows of a write set an applier seems to rest.
-    let mut glance = at_work::glance(session).await?;
+    // A second look at the threads: between two rows of a write set an applier seems to rest.
+    let mut glance = activity::glance(session).await?;
     glance.busy |= rates.received > 0.0;
     let mut open = open_before;
     for look in 0..OPEN_LOOKS {
@@ -170,16 +167,16 @@ pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<N
         if look > 0 {
             tokio::time::sleep(BETWEEN_OPEN_LOOKS).await;
         }
-        match at_work::open_tables(session).await? {
+        match activity::open_tables(session).await? {
             Ok(now) => tables.keep(&now),
             Err(why) => open = Err(why),
         }
     }
     // A client with short statements may have rested at each look at the threads so far.
     if !glance.busy && open.as_ref().is_ok_and(|tables| !tables.is_empty()) {
-        glance.busy = at_work::glance(session).await?.busy;
+        glance.busy = activity::glance(session).await?.busy;
     }
-    let sessions = at_work::tell(&people, &locks, open, &glance);
+    let sessions = activity::session_facts(&threads, &locks, open, &glance);
     Ok(NodeFacts {
         rates,
         replicas: sessions.replicas,
@@ -207,12 +204,12 @@ pub(super) async fn watch(session: &mut Session, sample: Duration) -> Result<(Ra
     Ok((rates, second.number("wsrep_local_recv_queue")?))
 }
 
-async fn status(session: &mut Session) -> Result<Named, ClusterError> {
+async fn status(session: &mut Session) -> Result<Variables, ClusterError> {
     let rows = session.query(STATUS).await?;
-    Named::new(session.node(), &rows)
+    Variables::new(session.node(), &rows)
 }
 
-fn counters(status: &Named) -> Result<Counters, ClusterError> {
+fn counters(status: &Variables) -> Result<Counters, ClusterError> {
     Ok(Counters {
         flow_control_paused_ns: status.number("wsrep_flow_control_paused_ns")?,
         flow_control_sent: status.number("wsrep_flow_control_sent")?,
@@ -224,12 +221,12 @@ fn counters(status: &Named) -> Result<Counters, ClusterError> {
 }
 
 /// `SHOW STATUS` or `SHOW VARIABLES`, by lower-case name.
-struct Named {
+struct Variables {
     node: String,
     values: BTreeMap<String, String>,
 }
 
-impl Named {
+impl Variables {
     fn new(node: &str, rows: &Rows) -> Result<Self, ClusterError> {
         let values = rows
             .iter()
@@ -267,7 +264,7 @@ impl Named {
     }
 }
 
-fn globals(variables: &Named) -> BTreeMap<String, String> {
+fn globals(variables: &Variables) -> BTreeMap<String, String> {
     let wanted = |name: &str| {
         (name.starts_with("wsrep_") || name.starts_with("innodb_") || GLOBALS.contains(&name)) && !NOT.contains(&name)
     };

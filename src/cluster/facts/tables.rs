@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use super::{filename, unseen};
 use crate::cluster::{ClusterError, Rows, Session, quote_text};
-use crate::plan::facts::{Seen, TableFacts, TableName, Unseen};
+use crate::plan::facts::{Seen, TableFacts, TableName};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Which tables are looked at.
@@ -67,21 +67,11 @@ pub async fn tables(session: &mut Session, which: Tables<'_>) -> Result<TablesSe
         found.insert(TableName { database: row.get(0)?, table: row.get(1)? }, facts);
     }
     triggers(session, which, &mut found).await?;
-    let dictionary = match session.query_all(DICTIONARY).await {
-        Ok(sets) => {
-            let [spaces, keys, tables, primary, doc_ids] = &sets[..] else {
-                return Err(ClusterError::Shape {
-                    node: session.node().to_owned(),
-                    what: "five results were expected".into(),
-                });
-            };
-            add_dictionary(&mut found, spaces, keys, tables, primary, doc_ids)?;
-            Ok(())
-        }
+    let dictionary = match session.query_sets(DICTIONARY).await {
+        Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
         Err(error @ ClusterError::Server { .. }) => {
-            let why: Unseen = unseen(&error);
             without_dictionary(session, which, &mut found).await?;
-            Err(why)
+            Err(unseen(&error))
         }
         Err(error) => return Err(error),
     };
@@ -163,11 +153,7 @@ async fn by_partition(
 
 fn add_dictionary(
     found: &mut BTreeMap<TableName, TableFacts>,
-    spaces: &Rows,
-    keys: &Rows,
-    tables: &Rows,
-    primary: &Rows,
-    doc_ids: &Rows,
+    [spaces, keys, tables, primary, doc_ids]: &[Rows; 5],
 ) -> Result<(), ClusterError> {
     for row in spaces.iter() {
         let (name, size): (String, u64) = (row.get(0)?, row.get(1)?);
@@ -210,8 +196,8 @@ async fn without_dictionary(
     found: &mut BTreeMap<TableName, TableFacts>,
 ) -> Result<(), ClusterError> {
     let Some(tables) = condition(which, "table_schema", "table_name") else { return Ok(()) };
-    let sets = session
-        .query_all(&format!(
+    let [keys, partitions, primary] = session
+        .query_sets(&format!(
             "SELECT constraint_schema, table_name, unique_constraint_schema, referenced_table_name \
              FROM information_schema.referential_constraints; \
              SELECT table_schema, table_name, COUNT(partition_name) FROM information_schema.partitions \
@@ -220,12 +206,6 @@ async fn without_dictionary(
              WHERE index_name = 'PRIMARY' AND {tables}"
         ))
         .await?;
-    let [keys, partitions, primary] = &sets[..] else {
-        return Err(ClusterError::Shape {
-            node: session.node().to_owned(),
-            what: "three results were expected".into(),
-        });
-    };
     for row in keys.iter() {
         let child = TableName { database: row.get(0)?, table: row.get(1)? };
         let parent = TableName { database: row.get(2)?, table: row.get(3)? };

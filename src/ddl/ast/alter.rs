@@ -72,6 +72,13 @@ pub struct Clause {
     pub operation: Operation,
 }
 
+impl Clause {
+    /// Whether its text begins with ADD. In `ADD (c INT, d INT)` that of a column does not.
+    pub(crate) fn begins_with_add(&self, text: &str) -> bool {
+        self.span.of(text).get(..3).is_some_and(|word| word.eq_ignore_ascii_case("ADD"))
+    }
+}
+
 /// Partitions that a maintenance clause names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartitionNames {
@@ -351,6 +358,16 @@ impl Operation {
         match self {
             Self::ModifyColumn { column, .. } => Some((&column.name, column)),
             Self::ChangeColumn { old, column, .. } => Some((old, column)),
+            _ => None,
+        }
+    }
+
+    /// The column that ADD, MODIFY or CHANGE defines.
+    pub(crate) fn definition(&self) -> Option<&ColumnDef> {
+        match self {
+            Self::AddColumn { column, .. } | Self::ModifyColumn { column, .. } | Self::ChangeColumn { column, .. } => {
+                Some(column)
+            }
             _ => None,
         }
     }

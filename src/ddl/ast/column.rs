@@ -53,7 +53,7 @@ pub struct Generated {
 }
 
 /// A column definition, as it stands in CREATE TABLE, ADD, MODIFY or CHANGE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ColumnDef {
     /// From the name to the last attribute, without FIRST or AFTER.
     pub span: Span,

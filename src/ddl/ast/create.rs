@@ -15,7 +15,7 @@ pub enum CreateSource {
 }
 
 /// CREATE TABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CreateTable {
     /// The table.
     pub table: ObjectName,

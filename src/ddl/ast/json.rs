@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Body, ColumnDef, ColumnPosition, DefaultValue, Expr, ForeignKeyDef, KeyDef, KeyType, Operation, PartitionDef,
-    PartitionNames, PartitionOp, Statement,
+    Body, ColumnDef, ColumnPosition, DefaultValue, Expr, ForeignKeyDef, Ident, KeyDef, KeyType, Operation,
+    PartitionDef, PartitionNames, PartitionOp, Statement,
 };
 use crate::sql::Span;
 
@@ -63,6 +63,12 @@ fn opaque(text: &str) -> ClauseSummary {
     op("opaque", &[("text", text.into())])
 }
 
+impl From<&Ident> for Value {
+    fn from(name: &Ident) -> Self {
+        name.value.as_str().into()
+    }
+}
+
 /// An operation's name and its fields; fields that hold nothing are left out.
 fn op(name: &str, fields: &[(&str, Value)]) -> ClauseSummary {
     let mut details = Map::new();
@@ -92,7 +98,7 @@ fn add_key(key: &KeyDef) -> ClauseSummary {
     let name = match key.key_type {
         KeyType::Primary => "add_primary_key",
         KeyType::Unique => "add_unique",
-        KeyType::Plain => "add_index",
+        KeyType::Index => "add_index",
         KeyType::Fulltext => "add_fulltext_index",
         KeyType::Spatial => "add_spatial_index",
         KeyType::Vector => "add_vector_index",
@@ -101,7 +107,7 @@ fn add_key(key: &KeyDef) -> ClauseSummary {
     op(
         name,
         &[
-            ("name", key.written_name().map_or(Value::Null, |name| name.value.clone().into())),
+            ("name", key.written_name().into()),
             ("columns", json!(columns)),
             ("if_not_exists", key.if_not_exists.into()),
         ],
@@ -109,12 +115,11 @@ fn add_key(key: &KeyDef) -> ClauseSummary {
 }
 
 fn add_foreign_key(key: &ForeignKeyDef) -> ClauseSummary {
-    let columns: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
     op(
         "add_foreign_key",
         &[
-            ("name", key.written_name().map_or(Value::Null, |name| name.value.clone().into())),
-            ("columns", json!(columns)),
+            ("name", key.written_name().into()),
+            ("columns", key.columns.iter().collect()),
             ("references", key.references.table.qualified(None).into()),
             ("if_not_exists", key.if_not_exists.into()),
         ],
@@ -131,13 +136,13 @@ fn default_value(default: &DefaultValue, text: &str) -> Value {
 }
 
 fn names(partitions: &[PartitionDef]) -> Value {
-    json!(partitions.iter().map(|partition| partition.name.value.as_str()).collect::<Vec<_>>())
+    partitions.iter().map(|partition| &partition.name).collect()
 }
 
 fn partition_names(which: &PartitionNames) -> Value {
     match which {
         PartitionNames::All => "all".into(),
-        PartitionNames::Names(names) => json!(names.iter().map(|name| name.value.as_str()).collect::<Vec<_>>()),
+        PartitionNames::Names(names) => names.iter().collect(),
     }
 }
 
@@ -153,30 +158,25 @@ impl PartitionOp {
                     ("if_not_exists", (*if_not_exists).into()),
                 ],
             ),
-            Self::Drop { if_exists, names } => op(
-                "drop_partition",
-                &[
-                    ("partitions", partition_names(&PartitionNames::Names(names.clone()))),
-                    ("if_exists", (*if_exists).into()),
-                ],
-            ),
+            Self::Drop { if_exists, names } => {
+                op("drop_partition", &[("partitions", names.iter().collect()), ("if_exists", (*if_exists).into())])
+            }
             Self::Truncate(which) => on("truncate_partition", which),
             Self::Coalesce(count) => op("coalesce_partition", &[("count", json!(count))]),
-            Self::Reorganize { names: old, partitions } => op(
-                "reorganize_partition",
-                &[("partitions", partition_names(&PartitionNames::Names(old.clone()))), ("into", names(partitions))],
-            ),
+            Self::Reorganize { names: old, partitions } => {
+                op("reorganize_partition", &[("partitions", old.iter().collect()), ("into", names(partitions))])
+            }
             Self::Exchange { partition, table, validation } => op(
                 "exchange_partition",
                 &[
-                    ("partition", partition.value.clone().into()),
+                    ("partition", partition.into()),
                     ("table", table.qualified(None).into()),
                     ("without_validation", (!*validation).into()),
                 ],
             ),
             Self::ConvertToTable { partition, table } => op(
                 "convert_partition_to_table",
-                &[("partition", partition.value.clone().into()), ("table", table.qualified(None).into())],
+                &[("partition", partition.into()), ("table", table.qualified(None).into())],
             ),
             Self::ConvertFromTable { table, partition, validation } => op(
                 "convert_table_to_partition",
@@ -201,10 +201,7 @@ impl Operation {
     /// The operation's entry in a plan. `span` is its clause's, `text` the statement's.
     pub fn summary(&self, span: Span, text: &str) -> ClauseSummary {
         let exists = |if_exists: bool| ("if_exists", Value::from(if_exists));
-        let name = |name: &super::Ident| ("name", Value::from(name.value.clone()));
-        let pair = |from: &super::Ident, to: &super::Ident| {
-            [("from", Value::from(from.value.clone())), ("to", Value::from(to.value.clone()))]
-        };
+        let name = |name: &Ident| ("name", Value::from(name));
         match self {
             Self::AddColumn { if_not_exists, column, position: at } => op(
                 "add_column",
@@ -223,7 +220,7 @@ impl Operation {
             Self::ChangeColumn { if_exists, old, column, position: at } => op(
                 "change_column",
                 &[
-                    ("name", old.value.clone().into()),
+                    ("name", old.into()),
                     ("new_name", column.name.value.clone().into()),
                     data_type(column, text),
                     position(at.as_ref()),
@@ -235,15 +232,13 @@ impl Operation {
             }
             Self::DropDefault { if_exists, column } => op("drop_default", &[name(column), exists(*if_exists)]),
             Self::RenameColumn { if_exists, from, to } => {
-                let [from, to] = pair(from, to);
-                op("rename_column", &[from, to, exists(*if_exists)])
+                op("rename_column", &[("from", from.into()), ("to", to.into()), exists(*if_exists)])
             }
             Self::AddKey(key) => add_key(key),
             Self::DropKey { if_exists, name: key } => op("drop_index", &[name(key), exists(*if_exists)]),
             Self::DropPrimaryKey { if_exists } => op("drop_primary_key", &[exists(*if_exists)]),
             Self::RenameKey { if_exists, from, to } => {
-                let [from, to] = pair(from, to);
-                op("rename_index", &[from, to, exists(*if_exists)])
+                op("rename_index", &[("from", from.into()), ("to", to.into()), exists(*if_exists)])
             }
             Self::AlterKey { if_exists, name: key, ignored } => {
                 let op_name = if *ignored { "ignore_index" } else { "unignore_index" };
@@ -254,7 +249,7 @@ impl Operation {
             Self::AddCheck(check) => op(
                 "add_check",
                 &[
-                    ("name", check.name.as_ref().map_or(Value::Null, |name| name.value.clone().into())),
+                    ("name", check.name.as_ref().into()),
                     ("check", check.expr.span.of(text).into()),
                     ("if_not_exists", check.if_not_exists.into()),
                 ],
@@ -267,8 +262,8 @@ impl Operation {
                 "add_period",
                 &[
                     name(period),
-                    ("start", start.value.clone().into()),
-                    ("end", end.value.clone().into()),
+                    ("start", start.into()),
+                    ("end", end.into()),
                     ("if_not_exists", (*if_not_exists).into()),
                 ],
             ),

@@ -4,20 +4,33 @@ use super::{Expr, Ident, ObjectName, TableOption};
 use crate::sql::Span;
 
 /// The kinds of key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum KeyType {
     /// PRIMARY KEY
     Primary,
     /// UNIQUE
     Unique,
     /// INDEX, KEY
-    Plain,
+    #[default]
+    Index,
     /// FULLTEXT
     Fulltext,
     /// SPATIAL
     Spatial,
     /// VECTOR
     Vector,
+}
+
+impl KeyType {
+    /// PRIMARY KEY or UNIQUE.
+    pub(crate) const fn is_unique(self) -> bool {
+        matches!(self, Self::Primary | Self::Unique)
+    }
+
+    /// Whether it finds rows by the values of its columns, as FULLTEXT, SPATIAL and VECTOR do not.
+    pub(crate) const fn is_ordinary(self) -> bool {
+        matches!(self, Self::Primary | Self::Unique | Self::Index)
+    }
 }
 
 /// USING.

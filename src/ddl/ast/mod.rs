@@ -29,12 +29,12 @@ pub use kind::{Class, Kind};
 pub use options::TableOption;
 pub use partition::{PartitionBy, PartitionDef, PartitionMethod, PartitionValues, SubpartitionBy, SubpartitionDef};
 pub use statement::{Assignment, Body, Maintenance, Rename, Scope, Statement};
-pub use types::{DataType, TypeName};
+pub use types::{BaseType, DataType};
 
 use crate::sql::Span;
 
 /// An identifier, without its quotes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ident {
     /// What it names: `` `we``ird` `` is ``we`ird``.
     pub value: String,
@@ -43,7 +43,7 @@ pub struct Ident {
 }
 
 /// The name of a table or another object of a database.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ObjectName {
     /// The database, where it was written.
     pub database: Option<Ident>,

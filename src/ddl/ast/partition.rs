@@ -34,6 +34,21 @@ pub enum PartitionMethod {
     SystemTime(Span),
 }
 
+impl PartitionMethod {
+    /// The expression of HASH, RANGE or LIST.
+    pub(crate) fn expression(&self) -> Option<&Expr> {
+        match self {
+            Self::Hash { expr, .. } | Self::Range(expr) | Self::List(expr) => Some(expr),
+            _ => None,
+        }
+    }
+
+    /// Whether it is `KEY ()`, which stands for the primary key.
+    pub(crate) fn is_by_primary_key(&self) -> bool {
+        matches!(self, Self::Key { columns, .. } if columns.is_empty())
+    }
+}
+
 /// SUBPARTITION BY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubpartitionBy {

@@ -4,8 +4,11 @@ use super::Ident;
 use crate::sql::Span;
 
 /// The word or words that name a type, with synonyms resolved (`INTEGER` is `Int`, `DEC` is `Decimal`).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum TypeName {
+///
+/// `Bool`, `Serial` and `Json` occur only in statements. In a table they are `TinyInt`, `BigInt` and `LongText`, and `TEXT(70000)` is
+/// `MediumText`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub enum BaseType {
     /// TINYINT, INT1
     TinyInt,
     /// SMALLINT, INT2
@@ -13,6 +16,7 @@ pub enum TypeName {
     /// MEDIUMINT, INT3, MIDDLEINT
     MediumInt,
     /// INT, INTEGER, INT4
+    #[default]
     Int,
     /// BIGINT, INT8
     BigInt,
@@ -98,13 +102,124 @@ pub enum TypeName {
     Other(String),
 }
 
+impl BaseType {
+    /// TINYINT to BIGINT.
+    pub(crate) const fn is_integer(&self) -> bool {
+        matches!(self, Self::TinyInt | Self::SmallInt | Self::MediumInt | Self::Int | Self::BigInt)
+    }
+
+    /// The bytes of an integer type; 8 for any other type.
+    pub(crate) const fn integer_bytes(&self) -> u64 {
+        match self {
+            Self::TinyInt => 1,
+            Self::SmallInt => 2,
+            Self::MediumInt => 3,
+            Self::Int => 4,
+            _ => 8,
+        }
+    }
+
+    /// Any number, YEAR and BIT left out.
+    pub(crate) const fn is_numeric(&self) -> bool {
+        self.is_integer() || matches!(self, Self::Decimal | Self::Float | Self::Double)
+    }
+
+    /// TINYTEXT to LONGTEXT.
+    pub(crate) const fn is_text(&self) -> bool {
+        matches!(self, Self::TinyText | Self::Text | Self::MediumText | Self::LongText)
+    }
+
+    /// TINYBLOB to LONGBLOB.
+    pub(crate) const fn is_blob(&self) -> bool {
+        matches!(self, Self::TinyBlob | Self::Blob | Self::MediumBlob | Self::LongBlob)
+    }
+
+    /// A TEXT or a BLOB of any size.
+    pub(crate) const fn is_text_or_blob(&self) -> bool {
+        self.is_text() || self.is_blob()
+    }
+
+    /// CHAR, VARCHAR, BINARY and VARBINARY: strings whose type says how long they may be.
+    pub(crate) const fn is_sized_string(&self) -> bool {
+        matches!(self, Self::Char | Self::VarChar | Self::Binary | Self::VarBinary)
+    }
+
+    /// Whether values have a character set: CHAR, VARCHAR, the TEXTs, ENUM and SET.
+    pub(crate) const fn has_charset(&self) -> bool {
+        self.is_text() || matches!(self, Self::Char | Self::VarChar | Self::Enum | Self::Set)
+    }
+
+    /// GEOMETRY and its kinds.
+    pub(crate) const fn is_geometry(&self) -> bool {
+        matches!(
+            self,
+            Self::Geometry
+                | Self::Point
+                | Self::LineString
+                | Self::Polygon
+                | Self::MultiPoint
+                | Self::MultiLineString
+                | Self::MultiPolygon
+                | Self::GeometryCollection
+        )
+    }
+
+    /// In lower case, as `information_schema.COLUMNS.DATA_TYPE` has it.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::TinyInt | Self::Bool => "tinyint",
+            Self::SmallInt => "smallint",
+            Self::MediumInt => "mediumint",
+            Self::Int => "int",
+            Self::BigInt | Self::Serial => "bigint",
+            Self::Decimal => "decimal",
+            Self::Float => "float",
+            Self::Double => "double",
+            Self::Bit => "bit",
+            Self::Char => "char",
+            Self::VarChar => "varchar",
+            Self::Binary => "binary",
+            Self::VarBinary => "varbinary",
+            Self::TinyText => "tinytext",
+            Self::Text => "text",
+            Self::MediumText => "mediumtext",
+            Self::LongText | Self::Json => "longtext",
+            Self::TinyBlob => "tinyblob",
+            Self::Blob => "blob",
+            Self::MediumBlob => "mediumblob",
+            Self::LongBlob => "longblob",
+            Self::Enum => "enum",
+            Self::Set => "set",
+            Self::Date => "date",
+            Self::Time => "time",
+            Self::DateTime => "datetime",
+            Self::Timestamp => "timestamp",
+            Self::Year => "year",
+            Self::Uuid => "uuid",
+            Self::Inet4 => "inet4",
+            Self::Inet6 => "inet6",
+            Self::Vector => "vector",
+            Self::XmlType => "xmltype",
+            Self::Geometry => "geometry",
+            Self::Point => "point",
+            Self::LineString => "linestring",
+            Self::Polygon => "polygon",
+            Self::MultiPoint => "multipoint",
+            Self::MultiLineString => "multilinestring",
+            Self::MultiPolygon => "multipolygon",
+            Self::GeometryCollection => "geometrycollection",
+            Self::Other(name) => name,
+        }
+    }
+}
+
 /// A data type with everything that comes after its name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataType {
     /// From the type's name to its last attribute that belongs to the type.
     pub span: Span,
     /// Which type.
-    pub name: TypeName,
+    pub name: BaseType,
     /// The first number in parentheses: characters, bytes, digits, dimensions or fractional seconds.
     pub length: Option<u64>,
     /// The second number in parentheses.
@@ -126,24 +241,4 @@ pub struct DataType {
     /// SHOW CREATE TABLE prints a comment after the type, `/* mariadb-5.3 */` or `/*old*/`: values are kept as servers
     /// kept them once.
     pub old_format: bool,
-}
-
-impl DataType {
-    /// A type without numbers and attributes.
-    pub(in crate::ddl) fn bare(name: TypeName, span: Span) -> Self {
-        Self {
-            span,
-            name,
-            length: None,
-            decimals: None,
-            unsigned: false,
-            zerofill: false,
-            charset: None,
-            collation: None,
-            binary: false,
-            members: Vec::new(),
-            srid: None,
-            old_format: false,
-        }
-    }
 }

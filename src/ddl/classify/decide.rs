@@ -32,7 +32,7 @@ pub(super) fn decide(mut known: Known, version: ServerVersion) -> Decision {
     let mut reasons = vec![headline(algorithm)];
     let mut add = |code: &str, text: &str| {
         if !reasons.iter().any(|reason: &Reason| reason.code == code) {
-            reasons.push(Reason { code: code.to_owned(), text: text.to_owned() });
+            reasons.push(Reason::new(code, text));
         }
     };
     for rule in RULES
@@ -95,5 +95,5 @@ pub(super) fn headline(algorithm: Algorithm) -> Reason {
         Algorithm::Inplace => ("rebuild", "InnoDB rebuilds the table with all its indexes."),
         Algorithm::Copy => ("copy", "The server makes a new table and copies every row."),
     };
-    Reason { code: code.to_owned(), text: text.to_owned() }
+    Reason::new(code, text)
 }

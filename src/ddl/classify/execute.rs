@@ -5,14 +5,14 @@ use crate::ddl::{Algorithm, Lock};
 use crate::sql::Dialect;
 
 /// Which clauses to add.
-pub(super) struct Guard {
+pub(super) struct AddedClauses {
     pub(super) algorithm: Option<Algorithm>,
     pub(super) lock: Option<Lock>,
 }
 
 /// Where the clauses go.
 #[derive(Clone, Copy)]
-pub(super) enum Place {
+pub(super) enum InsertAt {
     /// After what the statement says.
     After(Append),
     /// Before the first clause, which stands at this byte: ORDER BY takes everything after it for columns.
@@ -20,12 +20,12 @@ pub(super) enum Place {
 }
 
 /// Puts the clauses in where the statement takes them.
-pub(super) fn with_guard(text: &str, place: Place, guard: &Guard) -> String {
+pub(super) fn with_guard(text: &str, place: InsertAt, guard: &AddedClauses) -> String {
     let algorithm = guard.algorithm.map(|algorithm| ("ALGORITHM=", algorithm.keyword()));
     let clauses = algorithm.into_iter().chain(guard.lock.map(|lock| ("LOCK=", lock.keyword())));
     let (at, before, after) = match place {
-        Place::After(append) => (append.at, if append.comma { ", " } else { " " }, ""),
-        Place::Before(at) => (at, "", ", "),
+        InsertAt::After(append) => (append.at, if append.comma { ", " } else { " " }, ""),
+        InsertAt::Before(at) => (at, "", ", "),
     };
     let Some((head, tail)) = text.split_at_checked(at as usize) else { return text.to_owned() };
     let added = clauses.flat_map(|(name, value)| [before, name, value, after]);
@@ -33,11 +33,11 @@ pub(super) fn with_guard(text: &str, place: Place, guard: &Guard) -> String {
 }
 
 /// Where more clauses can be written in an ALTER TABLE.
-pub(super) fn place(alter: &AlterTable, append: Append) -> Place {
+pub(super) fn place(alter: &AlterTable, append: Append) -> InsertAt {
     let orders = alter.operations().any(|operation| matches!(operation, Operation::OrderBy(_)));
     match alter.clauses.first().filter(|_| orders) {
-        Some(first) => Place::Before(first.span.start),
-        None => Place::After(append),
+        Some(first) => InsertAt::Before(first.span.start),
+        None => InsertAt::After(append),
     }
 }
 
@@ -58,8 +58,8 @@ pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lo
             });
             alter.append.filter(|_| !own && !takes_none).map(|append| place(alter, append))?
         }
-        Body::CreateIndex(index) if index.algorithm.is_none() && index.lock.is_none() => Place::After(index.append),
+        Body::CreateIndex(index) if index.algorithm.is_none() && index.lock.is_none() => InsertAt::After(index.append),
         _ => return None,
     };
-    Some(with_guard(text, place, &Guard { algorithm: Some(algorithm), lock: Some(lock) }))
+    Some(with_guard(text, place, &AddedClauses { algorithm: Some(algorithm), lock: Some(lock) }))
 }

@@ -1,6 +1,5 @@
 //! What is written, taken, and does nothing.
 
-use super::judge::reason;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, KeyDef, Operation, Statement};
 use crate::ddl::model::Table;
@@ -16,7 +15,7 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
             |operation| matches!(operation, Operation::Option(option) if table.has_format(option, &profile.settings)),
         )
     {
-        reasons.push(reason(
+        reasons.push(Reason::new(
             FORMAT_AS_BEFORE,
             "The table has this ROW_FORMAT or KEY_BLOCK_SIZE already, and the server rebuilds it anyway. Leave the option out.",
         ));
@@ -31,10 +30,10 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
         _ => (None, false),
     };
     if wait.is_some() {
-        reasons.push(reason("wait-ignored", "WAIT and NOWAIT do nothing in TOI: transactions that have the table open are aborted at once, and LOCK TABLES is waited for as long as it holds."));
+        reasons.push(Reason::new("wait-ignored", "WAIT and NOWAIT do nothing in TOI: transactions that have the table open are aborted at once, and LOCK TABLES is waited for as long as it holds."));
     }
     if online {
-        reasons.push(reason(
+        reasons.push(Reason::new(
             "online-in-toi",
             "ONLINE is LOCK=NONE, which does not shorten the time for which the cluster waits in TOI.",
         ));
@@ -47,7 +46,7 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
     };
     let descends = keys.iter().any(|key| key.parts.iter().any(|part| part.descending));
     if descends && profile.version < DESCENDING {
-        reasons.push(reason(
+        reasons.push(Reason::new(
             "desc-ignored",
             format!("Before {DESCENDING} a key has no order of its own: the server reads DESC, and ignores it."),
         ));

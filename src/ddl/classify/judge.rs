@@ -1,13 +1,13 @@
 //! One statement, judged.
 
 use super::decide::{self, decide};
-use super::execute::{Guard, Place, place, with_guard};
+use super::execute::{AddedClauses, InsertAt, place, with_guard};
 use super::gather::{Change, gather, gather_unknown, reads_defaults};
 use super::history::{self, Cut};
 use super::{Moves, partition};
-use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
+use crate::ddl::ast::{Body, KeyType, Kind, Operation, PartitionOp, Statement};
 use crate::ddl::knowledge::{Fact, Known};
-use crate::ddl::model::{Applied, Key, KeyKind, Table};
+use crate::ddl::model::{Applied, Key, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::{Algorithm, Lock, Loss, Reason, losses};
 use crate::sql::ServerVersion;
@@ -41,15 +41,11 @@ impl Judgement {
     }
 }
 
-pub(super) fn reason(code: &str, text: impl Into<String>) -> Reason {
-    Reason { code: code.to_owned(), text: text.into() }
-}
-
 /// Judges `statement`, which was parsed from `text`, on the tables before and after it.
 pub fn judge(statement: &Statement, text: &str, applied: &Applied, profile: &ServerProfile) -> Judgement {
     if !applied.problems.is_empty() {
         // Which way the server would take does not matter then.
-        let problems = applied.problems.iter().map(|refusal| reason(refusal.code, refusal.text.clone()));
+        let problems = applied.problems.iter().map(|refusal| Reason::new(refusal.code, refusal.text.clone()));
         return Judgement { reasons: problems.collect(), ..plain(None, Moves::Nothing, text) };
     }
     let profile = &*profile.within(statement, text);
@@ -82,26 +78,25 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             }
             // The table gets a new identity, as in a rebuild, but no row is moved.
             if operations.iter().any(|operation| matches!(operation, Operation::DiscardTablespace)) {
-                let mut judgement = plain(Some(Algorithm::Inplace), Moves::Nothing, text);
-                judgement.reasons = vec![reason(
+                let why = Reason::new(
                     "tablespace-discarded",
                     "The server deletes the table's file and gives the table a new identity, as in a rebuild. It moves no row.",
-                )];
-                return judgement;
+                );
+                return Judgement { reasons: vec![why], ..plain(Some(Algorithm::Inplace), Moves::Nothing, text) };
             }
             if operations.iter().any(|operation| matches!(operation, Operation::ImportTablespace)) {
                 return plain(Some(Algorithm::Instant), Moves::Nothing, text);
             }
-            let asked = Asked {
+            let requested = Requested {
                 algorithm: alter.algorithm.as_deref(),
                 lock: alter.lock.as_deref().or(alter.online.then_some("NONE")),
                 place: alter.append.map(|append| place(alter, append)),
             };
-            let mut judgement = altered(statement, text, applied, &operations, alter.ignore, &asked, profile);
+            let mut judgement = altered(statement, text, applied, &operations, alter.ignore, &requested, profile);
             if history == Some(Cut::Unknown) {
                 judgement.certain = false;
                 text.clone_into(&mut judgement.execute);
-                judgement.reasons.push(reason("missing-fact", history::UNKNOWN));
+                judgement.reasons.push(Reason::new("missing-fact", history::UNKNOWN));
             }
             judgement
         }
@@ -116,34 +111,33 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             let drops = name.map(|name| Operation::DropKey { if_exists: true, name });
             let adds = Operation::AddKey(Box::new(key));
             let operations: Vec<&Operation> = drops.iter().chain([&adds]).collect();
-            let asked = Asked {
+            let requested = Requested {
                 algorithm: index.algorithm.as_deref(),
                 lock: index.lock.as_deref(),
-                place: Some(Place::After(index.append)),
+                place: Some(InsertAt::After(index.append)),
             };
-            altered(statement, text, applied, &operations, false, &asked, profile)
+            altered(statement, text, applied, &operations, false, &requested, profile)
         }
         Body::DropIndex(index) => {
             let operation = Operation::DropKey { if_exists: index.if_exists, name: index.name.clone() };
-            let asked = Asked { algorithm: None, lock: None, place: None };
-            let mut judgement = altered(statement, text, applied, &[&operation], false, &asked, profile);
+            let mut judgement = altered(statement, text, applied, &[&operation], false, &Requested::default(), profile);
             judgement.lock = None;
             judgement
         }
         Body::Maintenance(_) if statement.kind == Kind::OptimizeTable => optimize(statement, text, applied, profile),
         Body::Opaque if matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex) => {
-            let asked = Asked { algorithm: None, lock: None, place: None };
-            altered(statement, text, &Applied::default(), &[&Operation::Opaque], false, &asked, profile)
+            altered(statement, text, &Applied::default(), &[&Operation::Opaque], false, &Requested::default(), profile)
         }
         _ => other(statement, text, before),
     }
 }
 
 /// What the user wrote about the way, and where more can be written.
-struct Asked<'a> {
+#[derive(Default)]
+struct Requested<'a> {
     algorithm: Option<&'a str>,
     lock: Option<&'a str>,
-    place: Option<Place>,
+    place: Option<InsertAt>,
 }
 
 /// ALTER TABLE and what works like it.
@@ -153,7 +147,7 @@ fn altered(
     applied: &Applied,
     operations: &[&Operation],
     ignore: bool,
-    asked: &Asked<'_>,
+    requested: &Requested<'_>,
     profile: &ServerProfile,
 ) -> Judgement {
     let mut known = match (applied.before.as_deref(), applied.after.as_deref()) {
@@ -167,21 +161,25 @@ fn altered(
         }
         _ => gather_unknown(operations, profile, ignore),
     };
-    demands(&mut known, asked, profile);
+    demands(&mut known, requested, profile);
     let mut decision = decide(known, profile.version);
     // A weaker lock than the cheap way takes is not always refused: the server may go the expensive way with it.
-    let weaker = asked.lock.and_then(lock_named).is_some_and(|written| written < decision.lock);
+    let weaker = requested.lock.and_then(lock_named).is_some_and(|written| written < decision.lock);
     let gets_expensive = if known.holds(Fact::OnlyRenameOrKeys) {
         known.holds(Fact::SwitchesKeys)
     } else {
         profile.version >= ServerVersion::new(11, 2, 0)
     };
-    if decision.certain && weaker && gets_expensive && asked.algorithm.is_none() && decision.algorithm < Algorithm::Copy
+    if decision.certain
+        && weaker
+        && gets_expensive
+        && requested.algorithm.is_none()
+        && decision.algorithm < Algorithm::Copy
     {
         known.insert(Fact::DemandsCopy);
         known.exclude(Fact::OnlyRenameOrKeys);
         decision = decide(known, profile.version);
-        decision.reasons.push(reason(
+        decision.reasons.push(Reason::new(
             "lock-costs-a-copy",
             "The requested LOCK is only possible with a copy of the \
                                                            table. Without it the statement is cheaper.",
@@ -190,7 +188,7 @@ fn altered(
     let mut reasons = decision.reasons;
     if known.holds(Fact::AddsZeroDate) {
         // Measured: with rows the statement fails, and without any it is no more expensive than another column.
-        reasons.push(reason(
+        reasons.push(Reason::new(
             "zero-date",
             "The new column has no default, and sql_mode forbids the zero date that existing rows would get: the server takes this only while the table is empty.",
         ));
@@ -198,17 +196,17 @@ fn altered(
     if let Some(why) = (applied.before.as_deref().zip(applied.after.as_deref()))
         .and_then(|(before, after)| too_long(before, after, decision.algorithm))
     {
-        reasons.push(reason(REFUSED, why));
+        reasons.push(Reason::new(REFUSED, why));
     }
     if !decision.certain {
         reasons.push(missing(statement, applied, decision.algorithm));
     }
-    let by_variable = profile.default_algorithm().filter(|_| asked.algorithm.is_none());
-    let written = asked.algorithm.or(by_variable).and_then(algorithm_named);
+    let by_variable = profile.default_algorithm().filter(|_| requested.algorithm.is_none());
+    let written = requested.algorithm.or(by_variable).and_then(algorithm_named);
     if let Some(written) = written.filter(|written| *written < decision.algorithm && decision.certain) {
         let (written, needed) = (written.keyword(), decision.algorithm.keyword());
         reasons.push(if ignores_algorithm(known, written, profile) {
-            reason(
+            Reason::new(
                 "algorithm-ignored",
                 format!("ALGORITHM={written} is asked for, and this server ignores it here: it copies the table anyway."),
             )
@@ -221,18 +219,18 @@ fn altered(
                     format!("because {} is a table of {engine}, which needs {needed}; Galera does not replicate its rows either", table.name)
                 },
             );
-            reason(
+            Reason::new(
                 REFUSED,
                 format!("The server refuses ALGORITHM={written} here, {why}. Write ALGORITHM={needed}, or leave it out."),
             )
         });
     }
-    let lock = match asked.lock.and_then(lock_named) {
+    let lock = match requested.lock.and_then(lock_named) {
         Some(written) if written >= decision.lock => written,
         Some(written) => {
             if decision.certain {
                 let (written, needed) = (written.keyword(), decision.lock.keyword());
-                reasons.push(reason(
+                reasons.push(Reason::new(
                     REFUSED,
                     format!("The server refuses LOCK={written} here, because it needs {needed}. Write LOCK={needed}, or leave it out."),
                 ));
@@ -244,13 +242,13 @@ fn altered(
     // A text that the server refuses is sent as it is, if at all: adding to it would only change the message.
     let refused = reasons.iter().any(|reason| reason.code == REFUSED);
     let understood = !known.holds(Fact::Opaque);
-    let execute = match asked.place.filter(|_| decision.certain && understood && !refused) {
+    let execute = match requested.place.filter(|_| decision.certain && understood && !refused) {
         Some(place) => {
-            let guard = Guard {
+            let guard = AddedClauses {
                 // A copy needs no guard: nothing is more expensive, and forcing one would make an error of ours costly.
-                algorithm: (asked.algorithm.is_none() && decision.algorithm < Algorithm::Copy)
+                algorithm: (requested.algorithm.is_none() && decision.algorithm < Algorithm::Copy)
                     .then_some(decision.algorithm),
-                lock: asked.lock.is_none().then_some(lock),
+                lock: requested.lock.is_none().then_some(lock),
             };
             with_guard(text, place, &guard)
         }
@@ -280,7 +278,7 @@ fn too_long(before: &Table, after: &Table, algorithm: Algorithm) -> Option<Strin
     let format = before.old_format.as_deref().filter(|format| matches!(*format, "REDUNDANT" | "COMPACT"))?;
     let is_long = |table: &Table, key: &Key| table.longest_part(key).is_some_and(|(bytes, _)| bytes > LONGEST);
     let was_long = |key: &Key| before.keys.iter().any(|old| old.id == key.id && is_long(before, old));
-    let mut keys = after.keys.iter().filter(|key| key.kind != KeyKind::Fulltext && algorithm <= Algorithm::Nocopy);
+    let mut keys = after.keys.iter().filter(|key| key.kind != KeyType::Fulltext && algorithm <= Algorithm::Nocopy);
     let (bytes, column) = after.longest_part(keys.find(|key| is_long(after, key) && !was_long(key))?)?;
     Some(format!(
         "The key would hold {bytes} bytes of `{}`. The table was made when ROW_FORMAT={format} was the default, which allows {LONGEST}. \
@@ -306,9 +304,9 @@ fn adds_key(known: Known) -> bool {
 
 /// ALGORITHM=COPY, from the statement or from the variable (ignored from 11.5 on, MDEV-33655). In the statement, only
 /// INPLACE counts for more than the variable (measured).
-fn demands(known: &mut Known, asked: &Asked<'_>, profile: &ServerProfile) {
-    let written = asked.algorithm == Some("COPY");
-    known.insert_if(written || copies_by_default(profile) && asked.algorithm != Some("INPLACE"), Fact::DemandsCopy);
+fn demands(known: &mut Known, requested: &Requested<'_>, profile: &ServerProfile) {
+    let written = requested.algorithm == Some("COPY");
+    known.insert_if(written || copies_by_default(profile) && requested.algorithm != Some("INPLACE"), Fact::DemandsCopy);
 }
 
 fn copies_by_default(profile: &ServerProfile) -> bool {
@@ -316,22 +314,12 @@ fn copies_by_default(profile: &ServerProfile) -> bool {
 }
 
 fn algorithm_named(word: &str) -> Option<Algorithm> {
-    match word {
-        "INSTANT" => Some(Algorithm::Instant),
-        "NOCOPY" => Some(Algorithm::Nocopy),
-        "INPLACE" => Some(Algorithm::Inplace),
-        "COPY" => Some(Algorithm::Copy),
-        _ => None,
-    }
+    let all = [Algorithm::Instant, Algorithm::Nocopy, Algorithm::Inplace, Algorithm::Copy];
+    all.into_iter().find(|algorithm| algorithm.keyword() == word)
 }
 
 fn lock_named(word: &str) -> Option<Lock> {
-    match word {
-        "NONE" => Some(Lock::None),
-        "SHARED" => Some(Lock::Shared),
-        "EXCLUSIVE" => Some(Lock::Exclusive),
-        _ => None,
-    }
+    [Lock::None, Lock::Shared, Lock::Exclusive].into_iter().find(|lock| lock.keyword() == word)
 }
 
 fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Reason {
@@ -346,7 +334,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
         }
         // What no definition shows: a hidden FTS_DOC_ID, NULL beside AUTO_INCREMENT, or what a default comes to.
         Some(_) => {
-            return reason(
+            return Reason::new(
                 "missing-fact",
                 format!(
                     "The definition of {table} does not show all that this depends on (a FULLTEXT key that it once \
@@ -356,7 +344,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
             );
         }
     };
-    reason(
+    Reason::new(
         "missing-fact",
         format!(
             "{what}, so the worst case is assumed: {}. Give a dump with --schema, or a cluster.",
@@ -377,19 +365,19 @@ fn maintenance(operation: &PartitionOp, text: &str, statement: &Statement, befor
     let moves = partition::moves(operation, algorithm, before);
     let mut judgement = plain(Some(algorithm), moves, text);
     judgement.reasons = vec![match algorithm {
-        _ if moves == Moves::Reads => reason(
+        _ if moves == Moves::Reads => Reason::new(
             "reads-rows",
             "No row is copied, but rows are read one by one, and nothing else is replicated meanwhile.",
         ),
-        _ if moves == Moves::Rows => reason("rebuild", "The partitions that it names may be rebuilt."),
+        _ if moves == Moves::Rows => Reason::new("rebuild", "The partitions that it names may be rebuilt."),
         Algorithm::Copy => {
-            reason("partition-copy", "The rows of the partitions that it touches are copied, under a lock.")
+            Reason::new("partition-copy", "The rows of the partitions that it touches are copied, under a lock.")
         }
-        Algorithm::Inplace => reason("partition-recreate", "The named partitions are rebuilt; the others stay."),
+        Algorithm::Inplace => Reason::new("partition-recreate", "The named partitions are rebuilt; the others stay."),
         _ if moves == Moves::Partitions => {
-            reason("partition-pack", "The engine sorts and packs the partitions that it names, under a lock.")
+            Reason::new("partition-pack", "The engine sorts and packs the partitions that it names, under a lock.")
         }
-        _ => reason("metadata-only", "Partitions come, go or change hands; no row is copied."),
+        _ => Reason::new("metadata-only", "Partitions come, go or change hands; no row is copied."),
     }];
     if before.is_none() && algorithm == Algorithm::Copy {
         judgement.certain = false;
@@ -422,7 +410,7 @@ fn rows_leave(operation: &PartitionOp, statement: &Statement) -> Option<Reason> 
         ),
         _ => return None,
     };
-    Some(reason("rows-leave", text))
+    Some(Reason::new("rows-leave", text))
 }
 
 /// OPTIMIZE TABLE, and OPTIMIZE PARTITION of an InnoDB table: mysql_recreate_table() in sql/sql_table.cc.
@@ -438,12 +426,11 @@ fn optimize(statement: &Statement, text: &str, applied: &Applied, profile: &Serv
         return plain(Some(Algorithm::Inplace), Moves::Rows, text);
     }
     if table.versioning.is_some() && !profile.keeps_history {
-        let mut judgement = plain(Some(Algorithm::Instant), Moves::Nothing, text);
-        judgement.reasons = vec![reason(
+        let why = Reason::new(
             "history-refused",
             "The table is system-versioned, and with system_versioning_alter_history=ERROR the server does not rebuild it: it reports an error, and nothing is done.",
-        )];
-        return judgement;
+        );
+        return Judgement { reasons: vec![why], ..plain(Some(Algorithm::Instant), Moves::Nothing, text) };
     }
     let operation = Operation::Force;
     let change = Change { before: table, after: table, operations: &[&operation], profile, ignore: false };
@@ -468,7 +455,7 @@ fn other(statement: &Statement, text: &str, before: Option<&Table>) -> Judgement
         Kind::CreateTable => match &statement.body {
             Body::CreateTable(create) if matches!(create.source, Some(crate::ddl::ast::CreateSource::Query(_))) => (
                 Moves::Rows,
-                reason(
+                Reason::new(
                     "copies-rows",
                     "The table is filled from a query, as one transaction that is replicated row by row, not in total order isolation.",
                 ),
@@ -477,29 +464,27 @@ fn other(statement: &Statement, text: &str, before: Option<&Table>) -> Judgement
                 let which = if before.is_some() { "The table that is there" } else { "A table of that name" };
                 (
                     Moves::Nothing,
-                    reason(
+                    Reason::new(
                         "destroys-rows",
                         format!("{which} is dropped with its rows, and a new one takes its place."),
                     ),
                 )
             }
-            _ => (Moves::Nothing, reason("new-object", "A new table holds no rows.")),
+            _ => (Moves::Nothing, Reason::new("new-object", "A new table holds no rows.")),
         },
         Kind::DropTable | Kind::TruncateTable | Kind::DropDatabase => (
             Moves::Nothing,
-            reason("destroys-rows", "The server removes the files at once. Only a backup brings the rows back."),
+            Reason::new("destroys-rows", "The server removes the files at once. Only a backup brings the rows back."),
         ),
-        Kind::RenameTable => (Moves::Nothing, reason("metadata-only", "Only names change.")),
+        Kind::RenameTable => (Moves::Nothing, Reason::new("metadata-only", "Only names change.")),
         Kind::AnalyzeTable if !reads_all(statement) => {
-            (Moves::Nothing, reason("reads-only", "Some pages are read and none is written."))
+            (Moves::Nothing, Reason::new("reads-only", "Some pages are read and none is written."))
         }
         Kind::AnalyzeTable | Kind::CheckTable | Kind::ChecksumTable => {
-            (Moves::Reads, reason("reads-rows", "Every row is read, none is written."))
+            (Moves::Reads, Reason::new("reads-rows", "Every row is read, none is written."))
         }
-        Kind::RepairTable => (Moves::Rows, reason("rebuild", "The table may be rebuilt.")),
-        _ => (Moves::Nothing, reason("no-table-data", "It touches no table's rows.")),
+        Kind::RepairTable => (Moves::Rows, Reason::new("rebuild", "The table may be rebuilt.")),
+        _ => (Moves::Nothing, Reason::new("no-table-data", "It touches no table's rows.")),
     };
-    let mut judgement = plain(None, moves, text);
-    judgement.reasons = vec![why];
-    judgement
+    Judgement { reasons: vec![why], ..plain(None, moves, text) }
 }

@@ -9,18 +9,12 @@ use crate::ddl::model::{Table, same_name};
 ///
 /// Sources: measured on 10.11.19 and 11.8.6; sql_partition.cc fast_alter_partition_table.
 pub(super) fn algorithm(operation: &PartitionOp, before: Option<&Table>) -> Algorithm {
-    let by_hash = before
-        .and_then(|table| table.partitioning.as_ref())
-        .map(|partitioning| matches!(partitioning.method, PartitionMethod::Hash { .. } | PartitionMethod::Key { .. }));
+    let by = before.and_then(|table| table.partitioning.as_ref());
+    let by_hash = by.map(|by| matches!(by.method, PartitionMethod::Hash { .. } | PartitionMethod::Key { .. }));
     // History that is cut by time is sorted into the new partitions.
-    let by_interval = before
-        .and_then(|table| table.partitioning.as_ref())
-        .is_some_and(|by| by.text.to_ascii_uppercase().contains("INTERVAL"));
-    let there = |name: &str| {
-        before
-            .and_then(|table| table.partitioning.as_ref())
-            .is_some_and(|by| by.partitions.iter().any(|partition| same_name(&partition.name, name)))
-    };
+    let by_interval = by.is_some_and(|by| by.text.to_ascii_uppercase().contains("INTERVAL"));
+    let there =
+        |name: &str| by.is_some_and(|by| by.partitions.iter().any(|partition| same_name(&partition.name, name)));
     match operation {
         PartitionOp::Add { if_not_exists: true, partitions, .. }
             if !partitions.is_empty() && partitions.iter().all(|partition| there(&partition.name.value)) =>

@@ -1,6 +1,7 @@
 //! Whether a column's new type can be taken without rewriting the rows.
 
-use crate::ddl::model::{BaseType, Column, Key, KeyKind, Table};
+use crate::ddl::ast::{BaseType, KeyType};
+use crate::ddl::model::{Column, ColumnType, Table};
 
 /// What becomes of the stored values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +44,7 @@ pub(crate) fn compare(before: &Table, old: &Column, new: &Column, redundant: boo
         BaseType::Enum | BaseType::Set => {
             let same = |(x, y): (&String, &String)| same_member(x, y, a.collation.as_deref());
             let appended = b.members.len() >= a.members.len() && a.members.iter().zip(&b.members).all(same);
-            stored_unless(same_charset && appended && member_bytes(a) == member_bytes(b))
+            stored_unless(same_charset && appended && a.member_bytes() == b.member_bytes())
         }
         BaseType::Char => {
             if same_charset && a.length == b.length {
@@ -54,18 +55,12 @@ pub(crate) fn compare(before: &Table, old: &Column, new: &Column, redundant: boo
             {
                 TypeChange::Stored
             } else {
-                collation(before, old, new, Part::Primary)
+                collation(before, old, new, BlockingKeys::Primary)
             }
         }
         BaseType::VarChar => varchar(before, old, new, redundant),
         BaseType::VarBinary => length(a.length, b.length, a.length, b.length, redundant),
-        _ if a.base.is_text() => {
-            if same_charset {
-                TypeChange::Same
-            } else {
-                collation(before, old, new, Part::Any)
-            }
-        }
+        _ if a.base.is_text() && !same_charset => collation(before, old, new, BlockingKeys::Any),
         _ if a.base.is_geometry() => stored_unless(a.srid == b.srid),
         _ => TypeChange::Same,
     }
@@ -85,36 +80,17 @@ fn same_member(a: &str, b: &str, collation: Option<&str>) -> bool {
     a == b || (by_case && a.is_ascii() && a.eq_ignore_ascii_case(b))
 }
 
-/// Bytes that one value of an ENUM or SET takes.
-fn member_bytes(data_type: &crate::ddl::model::ColumnType) -> usize {
-    let count = data_type.members.len();
-    match data_type.base {
-        BaseType::Enum => {
-            if count < 256 {
-                1
-            } else {
-                2
-            }
-        }
-        _ => match count.div_ceil(8) {
-            bytes @ 0..=4 => bytes.max(1),
-            _ => 8,
-        },
-    }
-}
-
 fn varchar(before: &Table, old: &Column, new: &Column, redundant: bool) -> TypeChange {
     let (a, b) = (&old.data_type, &new.data_type);
-    let bytes = |data_type: &crate::ddl::model::ColumnType| {
-        data_type.length.map(|length| length * max_bytes(data_type.charset.as_deref()))
-    };
+    let bytes =
+        |data_type: &ColumnType| data_type.length.map(|length| length * max_bytes(data_type.charset.as_deref()));
     if a.charset == b.charset && a.collation == b.collation {
         return length(a.length, b.length, bytes(a), bytes(b), redundant);
     }
     if b.length < a.length || bytes(b) < bytes(a) {
         return TypeChange::Stored;
     }
-    collation(before, old, new, Part::Primary).max(length(a.length, b.length, bytes(a), bytes(b), redundant))
+    collation(before, old, new, BlockingKeys::Primary).max(length(a.length, b.length, bytes(a), bytes(b), redundant))
 }
 
 /// A VARCHAR may grow where the number of length bytes need not change: up to 255 bytes one is enough, and InnoDB
@@ -145,13 +121,13 @@ fn length(
 }
 
 #[derive(Clone, Copy)]
-enum Part {
+enum BlockingKeys {
     Primary,
     Any,
 }
 
 /// Another collation or character set over the same bytes.
-fn collation(before: &Table, old: &Column, new: &Column, forbidden: Part) -> TypeChange {
+fn collation(before: &Table, old: &Column, new: &Column, forbidden: BlockingKeys) -> TypeChange {
     let (a, b) = (&old.data_type, &new.data_type);
     let (Some(old_set), Some(new_set)) = (a.charset.as_deref(), b.charset.as_deref()) else {
         return TypeChange::Stored;
@@ -159,22 +135,18 @@ fn collation(before: &Table, old: &Column, new: &Column, forbidden: Part) -> Typ
     if old_set != new_set && (old_set, new_set) != ("utf8mb3", "utf8mb4") {
         return TypeChange::Stored;
     }
-    let keys = || before.keys.iter().filter(|key| key.parts.iter().any(|part| part.column == old.id));
+    let keys = || before.keys.iter().filter(|key| key.has_column(old.id));
     if !same_specific_collation(a.collation.as_deref(), b.collation.as_deref()) {
         let blocked = match forbidden {
-            Part::Primary => keys().any(|key| is_clustered(before, key)),
-            Part::Any => keys().next().is_some(),
+            BlockingKeys::Primary => keys().any(|key| before.is_clustered_by(key)),
+            BlockingKeys::Any => keys().next().is_some(),
         };
         return if blocked { TypeChange::Stored } else { TypeChange::InEngine };
     }
     let prefixed = keys().any(|key| {
-        key.parts.iter().any(|part| part.column == old.id && part.prefix.is_some()) || key.kind == KeyKind::Fulltext
+        key.parts.iter().any(|part| part.column == old.id && part.prefix.is_some()) || key.kind == KeyType::Fulltext
     });
     if prefixed { TypeChange::Stored } else { TypeChange::InEngine }
-}
-
-fn is_clustered(table: &Table, key: &Key) -> bool {
-    table.clustered_key().is_some_and(|clustered| clustered.id == key.id)
 }
 
 /// Whether two collations sort alike, whatever character set they belong to: `utf8mb3_general_ci` and
@@ -195,5 +167,21 @@ pub(crate) fn max_bytes(charset: Option<&str>) -> u64 {
         Some("ucs2" | "big5" | "gbk" | "sjis" | "cp932" | "gb2312" | "euckr") => 2,
         Some(_) => 1,
         None => 4,
+    }
+}
+
+/// The most characters, and the most bytes, that a string type holds.
+pub(crate) fn capacity(data_type: &ColumnType) -> (u64, u64) {
+    let of_blob = |bytes: u64| (bytes, bytes);
+    match data_type.base {
+        BaseType::TinyText | BaseType::TinyBlob => of_blob(255),
+        BaseType::Text | BaseType::Blob => of_blob(65_535),
+        BaseType::MediumText | BaseType::MediumBlob => of_blob(16_777_215),
+        BaseType::LongText | BaseType::LongBlob => of_blob(4_294_967_295),
+        _ => {
+            let length = data_type.length.unwrap_or(1);
+            let each = if data_type.base.has_charset() { max_bytes(data_type.charset.as_deref()) } else { 1 };
+            (length, length * each)
+        }
     }
 }

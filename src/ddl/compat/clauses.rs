@@ -1,20 +1,16 @@
 //! What clauses say that the tables before and after do not, and what they say alone.
 
-use super::sides::Sides;
-use super::tables::NEVER;
+use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
-use crate::ddl::ast::{KeyType, Operation, PartitionMethod, PartitionOp, PartitionValues};
-use crate::ddl::knowledge::Fact;
+use crate::ddl::ast::{Operation, PartitionMethod, PartitionOp, PartitionValues};
 use crate::ddl::model::Table;
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
-
-const UNTIL: &str = "until all nodes have changed";
 
 /// Clauses whose effect on rows is not seen by holding two tables against each other.
 pub(super) fn beside_tables(sides: &mut Sides, operations: &[&Operation], before: Option<&Table>, text: &str) {
     for operation in operations {
         match operation {
-            Operation::Opaque => never(sides, Fact::Opaque),
+            Operation::Opaque => sides.never(Lost, Lost, "not-understood", "A clause was not understood."),
             Operation::DiscardTablespace | Operation::ImportTablespace => {
                 sides.never(Lost, Lost, "tablespace", "The files of a table belong to one node.");
             }
@@ -79,12 +75,6 @@ fn left_behind(sides: &mut Sides, before: Option<&Table>) {
     }
 }
 
-fn never(sides: &mut Sides, fact: Fact) {
-    if let Some((_, code, text)) = NEVER.iter().find(|(known, ..)| *known == fact) {
-        sides.never(Lost, Lost, code, *text);
-    }
-}
-
 fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>) {
     match operation {
         PartitionOp::Add { partitions, .. } => {
@@ -138,14 +128,7 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
     for operation in operations {
         match operation {
             Operation::AddColumn { column, position: None, .. } => alone_added(sides, column),
-            Operation::AddKey(key) => match key.key_type {
-                KeyType::Primary | KeyType::Unique => {
-                    sides.flows(Conditional, Ok);
-                    sides.condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL}."));
-                    single_writer(sides);
-                }
-                _ => {}
-            },
+            Operation::AddKey(key) if key.key_type.is_unique() => new_unique_key(sides),
             Operation::DropPrimaryKey { .. } => {
                 sides.flows(Ok, Conditional);
                 sides.condition("no-duplicates", format!("Nothing writes a duplicate of the primary key, {UNTIL}."));
@@ -172,7 +155,8 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
                     format!("Nothing names `{}` or `{}`, {UNTIL}.", from.value, to.value),
                 );
             }
-            Operation::SetDefault { .. }
+            Operation::AddKey(_)
+            | Operation::SetDefault { .. }
             | Operation::DropDefault { .. }
             | Operation::RenameKey { .. }
             | Operation::AlterKey { .. }
@@ -196,6 +180,12 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
             ),
         }
     }
+}
+
+fn new_unique_key(sides: &mut Sides) {
+    sides.flows(Conditional, Ok);
+    sides.condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL}."));
+    single_writer(sides);
 }
 
 /// A unique key that comes or goes may change the places of others, by which conflicts are noticed.
@@ -236,9 +226,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         );
     }
     if column.key.is_some() {
-        sides.flows(Conditional, Ok);
-        sides.condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL}."));
-        single_writer(sides);
+        new_unique_key(sides);
     }
     if column.references.is_some() {
         sides.never(

@@ -4,8 +4,9 @@
 //! character sets nor members (measured; rpl_utility_server.cc, `Field::rpl_conv_type_from`).
 //! Each row of the tables here was seen on live clusters of 10.11 and 11.8 (`tests/live/compat/types.rs`).
 
-use crate::ddl::classify::types::max_bytes;
-use crate::ddl::model::{BaseType, ColumnType};
+use crate::ddl::ast::BaseType;
+use crate::ddl::classify::types::capacity;
+use crate::ddl::model::ColumnType;
 
 /// What becomes of a value on its way from a column of one type to one of the other, and back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +92,7 @@ const EXTENDED: &[(&str, &str)] =
 const fn family(base: &BaseType) -> Family {
     use BaseType as B;
     match base {
-        B::TinyInt | B::SmallInt | B::MediumInt | B::Int | B::BigInt => Family::Integer,
+        B::TinyInt | B::SmallInt | B::MediumInt | B::Int | B::BigInt | B::Bool | B::Serial => Family::Integer,
         B::Decimal => Family::Decimal,
         B::Float | B::Double => Family::Real,
         B::Bit => Family::Bit,
@@ -103,6 +104,7 @@ const fn family(base: &BaseType) -> Family {
         | B::Text
         | B::MediumText
         | B::LongText
+        | B::Json
         | B::TinyBlob
         | B::Blob
         | B::MediumBlob
@@ -135,7 +137,7 @@ pub(super) fn compare(old: &ColumnType, new: &ColumnType) -> Values {
     }
     match a {
         Family::Integer => {
-            let (from, to) = (integer_bytes(&old.base), integer_bytes(&new.base));
+            let (from, to) = (old.base.integer_bytes(), new.base.integer_bytes());
             within(from != to, [size(from, to), sign(old, new)])
         }
         Family::Decimal => decimal(old, new),
@@ -185,8 +187,14 @@ fn other_family(old: &ColumnType, new: &ColumnType, a: Family, b: Family) -> Val
     }
 }
 
-fn within<const N: usize>(window: bool, limits: [Option<Limit>; N]) -> Values {
-    let limits: Vec<Limit> = limits.into_iter().flatten().collect();
+/// Each limit counts once.
+fn within<const N: usize>(window: bool, found: [Option<Limit>; N]) -> Values {
+    let mut limits = Vec::new();
+    for limit in found.into_iter().flatten() {
+        if !limits.contains(&limit) {
+            limits.push(limit);
+        }
+    }
     if !window && limits.is_empty() { Values::Same } else { Values::Within { window, limits } }
 }
 
@@ -210,8 +218,7 @@ fn decimal(old: &ColumnType, new: &ColumnType) -> Values {
         (t.length.unwrap_or(10).saturating_sub(after), after)
     };
     let (from, to) = (digits(old), digits(new));
-    let (whole, after) = (size(from.0, to.0), size(from.1, to.1));
-    within(from != to, [whole, after.filter(|limit| Some(*limit) != whole), sign(old, new)])
+    within(from != to, [size(from.0, to.0), size(from.1, to.1), sign(old, new)])
 }
 
 /// Strings: an event shows the bytes that a column takes. Where these are alike nothing is refused.
@@ -229,18 +236,7 @@ fn text(old: &ColumnType, new: &ColumnType) -> Values {
         (true, true) if old.base != new.base => Some(Limit::New),
         _ => None,
     };
-    let limits = [letters, bytes, blanks, set];
-    let mut kept: Vec<Option<Limit>> = Vec::new();
-    for limit in limits {
-        if !kept.contains(&limit) {
-            kept.push(limit);
-        }
-    }
-    kept.resize(4, None);
-    match <[Option<Limit>; 4]>::try_from(kept) {
-        Ok(limits) => within(window, limits),
-        Err(_) => Values::Garbled,
-    }
+    within(window, [letters, bytes, blanks, set])
 }
 
 /// Whether the same bytes are the same characters: `Err` where not even letters of ASCII are.
@@ -275,7 +271,7 @@ const fn event_type(base: &BaseType) -> u8 {
 }
 
 fn members(old: &ColumnType, new: &ColumnType) -> Values {
-    let window = member_bytes(old) != member_bytes(new);
+    let window = old.member_bytes() != new.member_bytes();
     if old.members == new.members {
         return Values::Same;
     }
@@ -298,44 +294,6 @@ fn common_members(old: &ColumnType, new: &ColumnType) -> usize {
     old.members.iter().zip(&new.members).take_while(|(a, b)| a == b).count()
 }
 
-/// Bytes of an ENUM or SET.
-fn member_bytes(of: &ColumnType) -> usize {
-    match (&of.base, of.members.len()) {
-        (BaseType::Enum, 0..=255) => 1,
-        (BaseType::Enum, _) => 2,
-        (_, count) => match count.div_ceil(8) {
-            bytes @ 0..=4 => bytes.max(1),
-            _ => 8,
-        },
-    }
-}
-
-/// Characters and bytes that fit.
-fn capacity(data_type: &ColumnType) -> (u64, u64) {
-    let of_blob = |bytes: u64| (bytes, bytes);
-    match data_type.base {
-        BaseType::TinyText | BaseType::TinyBlob => of_blob(255),
-        BaseType::Text | BaseType::Blob => of_blob(65_535),
-        BaseType::MediumText | BaseType::MediumBlob => of_blob(16_777_215),
-        BaseType::LongText | BaseType::LongBlob => of_blob(4_294_967_295),
-        _ => {
-            let length = data_type.length.unwrap_or(1);
-            let each = if data_type.base.has_charset() { max_bytes(data_type.charset.as_deref()) } else { 1 };
-            (length, length * each)
-        }
-    }
-}
-
-const fn integer_bytes(base: &BaseType) -> u64 {
-    match base {
-        BaseType::TinyInt => 1,
-        BaseType::SmallInt => 2,
-        BaseType::MediumInt => 3,
-        BaseType::Int => 4,
-        _ => 8,
-    }
-}
-
 /// A condition that is true of values of `column` (quoted already) which keep not to `limit`. `None`: nothing can be
 /// asked.
 pub(super) fn beyond(limit: Limit, column: &str, old: &ColumnType, new: &ColumnType) -> Option<String> {
@@ -343,7 +301,7 @@ pub(super) fn beyond(limit: Limit, column: &str, old: &ColumnType, new: &ColumnT
         Limit::Old => does_not_fit(column, old, new),
         Limit::New => does_not_fit(column, new, old),
         Limit::Sign => {
-            let bits = 8 * integer_bytes(&old.base).min(integer_bytes(&new.base));
+            let bits = 8 * old.base.integer_bytes().min(new.base.integer_bytes());
             old.base.is_integer().then(|| format!("{column} NOT BETWEEN 0 AND {}", (1_u128 << (bits - 1)) - 1))
         }
         Limit::Ascii => Some(not_ascii(column, old, new)),
@@ -368,9 +326,7 @@ fn not_ascii(column: &str, old: &ColumnType, new: &ColumnType) -> String {
 pub(super) fn does_not_fit(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
     match &narrow.base {
         base if base.is_integer() && wide.base.is_integer() => {
-            let bits = integer_bytes(base) * 8;
-            let (least, most): (i128, i128) =
-                if narrow.unsigned { (0, (1 << bits) - 1) } else { (-(1 << (bits - 1)), (1 << (bits - 1)) - 1) };
+            let (least, most) = narrow.integer_range();
             Some(format!("{column} NOT BETWEEN {least} AND {most}"))
         }
         BaseType::Decimal => {

@@ -2,8 +2,7 @@
 
 use super::column_types::{self, Limit, Values};
 use super::guard;
-use super::sides::Sides;
-use super::sides::UNTIL;
+use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::GeneratedKind;
@@ -172,7 +171,8 @@ fn kind_of_value(sides: &mut Sides, old: &Column, new: &Column, profile: &Server
             "incompatible-type",
             format!("{a} to {b}: no setting lets values of `{name}` cross."),
         ),
-        Values::Garbled if is_virtual(new) => {}
+        // The values of a virtual column are computed on every node and never cross, though its type is compared like any other.
+        Values::Garbled if new.is_virtual() => {}
         Values::Garbled => sides.never(
             Differs,
             Differs,
@@ -180,11 +180,6 @@ fn kind_of_value(sides: &mut Sides, old: &Column, new: &Column, profile: &Server
             format!("{a} to {b}: the same bytes of `{name}` mean different values on changed and unchanged nodes."),
         ),
     }
-}
-
-/// Its values are computed on every node and never cross, though its type is compared like any other's.
-fn is_virtual(column: &Column) -> bool {
-    column.generated.as_ref().is_some_and(|generated| generated.kind != GeneratedKind::Stored)
 }
 
 /// Rows cross in a conversion window only.
@@ -202,7 +197,7 @@ fn within(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile
     if window {
         converted(sides, profile);
     }
-    if is_virtual(new) {
+    if new.is_virtual() {
         return;
     }
     for limit in limits {

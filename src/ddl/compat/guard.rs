@@ -8,10 +8,10 @@ use super::column_types::{self, Limit};
 use super::preparation::Preparation;
 use super::refusal::refusal;
 use super::render::{qualified, type_of};
-use super::witness::is_written;
-use super::witness::{self, KeyGuard, ParentGuard};
-use crate::ddl::ast::{Operation, ReferentialAction, Statement};
-use crate::ddl::model::{Applied, BaseType, Check, Column, ColumnDefault, ColumnType, KeyKind, Table};
+
+use super::witness::{self, KeyGuard, ParentGuard, is_written};
+use crate::ddl::ast::{BaseType, KeyType, Operation, ReferentialAction, Statement};
+use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::sql::quote_name as quote;
 use crate::sql::{Dialect, TokenKind, tokens, unquote};
 
@@ -220,13 +220,13 @@ pub(crate) fn preparation(statement: &Statement, text: &str, applied: &Applied) 
             .collect();
         let Some(columns) = columns.filter(|_| !key.long_hash && !witness::is_indexed(before, key)) else { continue };
         let name = match key.kind {
-            KeyKind::Unique => {
+            KeyType::Unique => {
                 let name = quote(&format!("galera_schema_guard_{}", last.len() + 1));
                 last.push(format!("DROP KEY {name}"));
                 name
             }
             // The server would make this one itself.
-            KeyKind::Index if key.generated_for_fk => quote(&key.name),
+            KeyType::Index if key.generated_for_fk => quote(&key.name),
             _ => continue,
         };
         first.push(format!("ADD KEY {name} ({})", columns.join(", ")));
@@ -326,7 +326,7 @@ pub(super) fn check(check: &Check, before: &Table, after: &Table, dialect: Diale
 /// An expression with `NEW.` before each column. Words that may be either a column or a part of the grammar leave it undone.
 fn of_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
     const UNITS: [&str; 5] = ["INTERVAL", "CAST", "CONVERT", "EXTRACT", "SELECT"];
-    let tokens: Vec<_> = tokens(text, dialect).into_iter().filter(|token| token.kind.is_significant()).collect();
+    let tokens = tokens(text, dialect);
     let is_column = |name: &str| table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
     let is_punct = |at: Option<usize>, mark| {
         at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(mark))

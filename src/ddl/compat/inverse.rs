@@ -1,7 +1,8 @@
 //! The clauses of ALTER TABLE that lead from one form of a table to another: for the way back, and for the repair of a node.
 
 use super::render::{self, definition, own_checks, qualified};
-use crate::ddl::model::{Check, Column, ColumnId, Key, KeyId, KeyKind, Table, Versioning, Visibility};
+use crate::ddl::ast::KeyType;
+use crate::ddl::model::{Check, Column, ColumnId, Key, KeyId, Table, Versioning, Visibility};
 use crate::ddl::{Instead, Loss, Lost};
 use crate::sql::{quote_name as quote, quote_text};
 
@@ -252,5 +253,5 @@ fn checks_beyond<'a>(table: &'a Table, other: &'a Table) -> impl Iterator<Item =
 }
 
 fn drop_key(key: &Key) -> String {
-    if key.kind == KeyKind::Primary { "DROP PRIMARY KEY".to_owned() } else { format!("DROP KEY {}", quote(&key.name)) }
+    if key.kind == KeyType::Primary { "DROP PRIMARY KEY".to_owned() } else { format!("DROP KEY {}", quote(&key.name)) }
 }

@@ -6,16 +6,11 @@
 
 use super::column_types::{self, Values};
 use super::guard::Guard;
-use super::sides::Sides;
-use super::sides::UNTIL;
+use super::sides::{Sides, UNTIL};
 use super::witness::{self, KeyGuard};
 use crate::ddl::Flow::{Conditional, Ok};
-use crate::ddl::ast::ReferentialAction;
-use crate::ddl::model::{BaseType, Column, ForeignKey, Key, KeyKind, Table};
-
-const fn is_unique(key: &Key) -> bool {
-    matches!(key.kind, KeyKind::Primary | KeyKind::Unique)
-}
+use crate::ddl::ast::BaseType;
+use crate::ddl::model::{Column, ForeignKey, Key, Table};
 
 fn same(a: &Key, b: &Key) -> bool {
     a.kind == b.kind && a.parts == b.parts && a.without_overlaps == b.without_overlaps && a.long_hash == b.long_hash
@@ -23,7 +18,7 @@ fn same(a: &Key, b: &Key) -> bool {
 
 /// Holds the unique keys of two forms of a table against each other.
 pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table) {
-    let unique = |key: &&Key| is_unique(key);
+    let unique = |key: &&Key| key.kind.is_unique();
     // A key that stays over values which are equal otherwise than before is another key.
     let stays = |old: &Key, new: &Key| same(old, new) && same_letters(old, before, after);
     let gone = before.keys.iter().filter(unique).filter(|old| !after.keys.iter().any(|new| stays(old, new)));
@@ -90,7 +85,7 @@ fn certification(sides: &mut Sides, before: &Table, after: &Table) {
     if !same_rows_key(before, after) {
         unnoticed(sides, "rows", "that write the same row", None);
     }
-    for (place, old) in before.keys.iter().enumerate().filter(|(_, key)| is_unique(key)) {
+    for (place, old) in before.keys.iter().enumerate().filter(|(_, key)| key.kind.is_unique()) {
         let Some(now) = after.keys.iter().position(|new| same(old, new)) else { continue };
         if place != now || !same_values(old, before, after) {
             unnoticed(
@@ -138,13 +133,6 @@ fn same_bytes(old: &Column, new: &Column) -> bool {
     kept && (alike || matches!(a.base, BaseType::Enum | BaseType::Set))
 }
 
-fn cascades(key: &ForeignKey) -> bool {
-    let acts = |action| {
-        matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault)
-    };
-    acts(key.on_delete) || acts(key.on_update)
-}
-
 /// Holds the foreign keys of two forms of a table against each other.
 pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) {
     let same = |a: &ForeignKey, b: &ForeignKey| {
@@ -161,7 +149,7 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
             let guard = witness::parent(key, before, after).filter(|_| added)?;
             Some(vec![Guard::Parent(guard)])
         };
-        if cascades(key) {
+        if key.cascades() {
             sides.flows(Conditional, Conditional);
             let text = format!(
                 "Nothing deletes a row of `{}` or changes its key, {UNTIL}: foreign key `{}` changes rows only on nodes that have it.",

@@ -30,7 +30,6 @@ pub use witness::{KeyGuard, ParentGuard};
 
 use super::KEPT_PREFIX;
 use super::ast::{Body, CreateSource, Kind, Operation, Statement};
-use super::knowledge::Fact;
 use super::model::{Applied, Table};
 use super::profile::ServerProfile;
 use super::{Compatibility, Flow, Reason};
@@ -74,7 +73,12 @@ pub fn rolling(statement: &Statement, text: &str, applied: &Applied, profile: &S
         Body::AlterTable(alter) => {
             let operations: Vec<&Operation> = alter.operations().collect();
             if alter.ignore {
-                never(&mut sides, Fact::Ignores);
+                sides.never(
+                    Flow::Lost,
+                    Flow::Lost,
+                    "ignore",
+                    "ALTER IGNORE deletes rows, and each node would choose its own.",
+                );
             }
             altered(&mut sides, text, applied, &operations, profile);
         }
@@ -111,12 +115,6 @@ fn guard(table: &Table, misfits: &[(Limit, String)], counts: fn(Limit) -> bool) 
     let counted = misfits.iter().filter(|(limit, _)| counts(*limit));
     let any = counted.map(|(_, misfit)| format!("({misfit})")).collect::<Vec<_>>().join(" OR ");
     (!any.is_empty()).then(|| format!("SELECT 1 FROM {name} WHERE {any} LIMIT 1"))
-}
-
-fn never(sides: &mut Sides, fact: Fact) {
-    if let Some((_, code, text)) = tables::NEVER.iter().find(|(known, ..)| *known == fact) {
-        sides.never(Flow::Lost, Flow::Lost, code, *text);
-    }
 }
 
 fn altered(sides: &mut Sides, text: &str, applied: &Applied, operations: &[&Operation], profile: &ServerProfile) {

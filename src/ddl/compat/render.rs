@@ -1,7 +1,7 @@
 //! Definitions as text, for the way back and for what is kept of a drop.
 
-use crate::ddl::ast::{GeneratedKind, IndexType, ReferentialAction};
-use crate::ddl::model::{BaseType, Column, ColumnDefault, ForeignKey, Key, KeyKind, Table, Visibility};
+use crate::ddl::ast::{BaseType, GeneratedKind, IndexType, KeyType, ReferentialAction};
+use crate::ddl::model::{Column, ColumnDefault, ForeignKey, Key, Table, Visibility};
 use crate::sql::{quote_name as quote, quote_text};
 
 /// A column's type, with its character set and collation.
@@ -100,12 +100,12 @@ fn with_type(column: &Column, written: &str) -> String {
 pub(super) fn key(table: &Table, key: &Key) -> String {
     let name = quote(&key.name);
     let head = match key.kind {
-        KeyKind::Primary => "PRIMARY KEY".to_owned(),
-        KeyKind::Unique => format!("UNIQUE KEY {name}"),
-        KeyKind::Index => format!("KEY {name}"),
-        KeyKind::Fulltext => format!("FULLTEXT KEY {name}"),
-        KeyKind::Spatial => format!("SPATIAL KEY {name}"),
-        KeyKind::Vector => format!("VECTOR KEY {name}"),
+        KeyType::Primary => "PRIMARY KEY".to_owned(),
+        KeyType::Unique => format!("UNIQUE KEY {name}"),
+        KeyType::Index => format!("KEY {name}"),
+        KeyType::Fulltext => format!("FULLTEXT KEY {name}"),
+        KeyType::Spatial => format!("SPATIAL KEY {name}"),
+        KeyType::Vector => format!("VECTOR KEY {name}"),
     };
     let mut parts: Vec<String> = key
         .parts

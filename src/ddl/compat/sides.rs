@@ -11,7 +11,6 @@ use crate::ddl::{Compatibility, Condition, Flow, Reason, Verdict};
 pub(super) struct Sides {
     old_to_new: Flow,
     new_to_old: Flow,
-    unsafe_: bool,
     conditions: Vec<Condition>,
     seen: BTreeSet<String>,
     /// Why it is unsafe.
@@ -31,7 +30,6 @@ impl Sides {
         Self {
             old_to_new: Flow::Ok,
             new_to_old: Flow::Ok,
-            unsafe_: false,
             conditions: Vec::new(),
             seen: BTreeSet::new(),
             why: Vec::new(),
@@ -44,8 +42,8 @@ impl Sides {
 
     /// Rows cross like this at best.
     pub(super) fn flows(&mut self, old_to_new: Flow, new_to_old: Flow) {
-        self.old_to_new = worse(self.old_to_new, old_to_new);
-        self.new_to_old = worse(self.new_to_old, new_to_old);
+        self.old_to_new = self.old_to_new.max(old_to_new);
+        self.new_to_old = self.new_to_old.max(new_to_old);
     }
 
     /// A condition that only the application can keep.
@@ -76,18 +74,17 @@ impl Sides {
     /// Not at all, for this reason.
     pub(super) fn never(&mut self, old_to_new: Flow, new_to_old: Flow, code: &str, text: impl Into<String>) {
         self.flows(old_to_new, new_to_old);
-        self.unsafe_ = true;
         let text = text.into();
         if self.seen.insert(format!("never\0{code}\0{text}")) {
-            self.why.push(Reason { code: code.to_owned(), text });
+            self.why.push(Reason::new(code, text));
         }
     }
 
     pub(super) fn compatibility(&self) -> Compatibility {
-        let verdict = match (self.unsafe_, self.conditions.is_empty()) {
-            (true, _) => Verdict::Unsafe,
-            (false, false) => Verdict::Conditional,
-            (false, true) => Verdict::Safe,
+        let verdict = match (self.why.is_empty(), self.conditions.is_empty()) {
+            (false, _) => Verdict::Unsafe,
+            (true, false) => Verdict::Conditional,
+            (true, true) => Verdict::Safe,
         };
         Compatibility {
             verdict,
@@ -111,19 +108,6 @@ fn merged(conditions: &[Condition]) -> Vec<Condition> {
         }
     }
     merged
-}
-
-const fn rank(flow: Flow) -> u8 {
-    match flow {
-        Flow::Ok => 0,
-        Flow::Conditional => 1,
-        Flow::Differs => 2,
-        Flow::Lost => 3,
-    }
-}
-
-const fn worse(a: Flow, b: Flow) -> Flow {
-    if rank(a) >= rank(b) { a } else { b }
 }
 
 /// How long a condition has to hold.

@@ -9,8 +9,7 @@ use super::keys;
 use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
-use crate::ddl::ast::GeneratedKind;
-use crate::ddl::knowledge::Fact;
+use crate::ddl::ast::{GeneratedKind, is_volatile};
 use crate::ddl::model::{Column, ColumnDefault, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::sql::ServerVersion;
@@ -186,7 +185,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         );
         return;
     }
-    let long = new.data_type.base.is_text() || new.data_type.base.is_blob() || new.data_type.base.is_geometry();
+    let long = new.data_type.base.is_text_or_blob() || new.data_type.base.is_geometry();
     if long
         && profile.version < LONG_DEFAULTS_FILLED
         && matches!(new.default, ColumnDefault::Literal(_) | ColumnDefault::Expression { .. })
@@ -208,44 +207,20 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
 
 /// Functions whose value depends on the node, the moment or the session.
 fn volatile(functions: &[String]) -> bool {
-    functions.iter().any(|function| {
-        matches!(
-            function.as_str(),
-            "now"
-                | "current_timestamp"
-                | "sysdate"
-                | "localtime"
-                | "localtimestamp"
-                | "curdate"
-                | "current_date"
-                | "curtime"
-                | "current_time"
-                | "unix_timestamp"
-                | "utc_date"
-                | "utc_time"
-                | "utc_timestamp"
-                | "rand"
-                | "uuid"
-                | "uuid_short"
-                | "uuid_v4"
-                | "uuid_v7"
-                | "sys_guid"
-                | "random_bytes"
-                | "connection_id"
-                | "user"
-                | "current_user"
-                | "session_user"
-                | "system_user"
-                | "current_role"
-                | "database"
-                | "schema"
-                | "last_insert_id"
-                | "nextval"
-                | "lastval"
-                | "setval"
-                | "version"
-        )
-    })
+    /// Those that lock, wait, read a file or count the rows of a result do not count here.
+    const OTHERS: &[&str] = &[
+        "benchmark",
+        "found_rows",
+        "get_lock",
+        "load_file",
+        "master_gtid_wait",
+        "master_pos_wait",
+        "release_all_locks",
+        "release_lock",
+        "row_count",
+        "sleep",
+    ];
+    functions.iter().any(|function| is_volatile(function) && !OTHERS.contains(&function.as_str()))
 }
 
 fn volatile_text(text: &str) -> bool {
@@ -297,9 +272,3 @@ fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProf
         sides.condition("rows-satisfy-check", format!("In every row the period begins before it ends, {UNTIL}."));
     }
 }
-
-/// Facts that make a statement unfit for a roll whatever the tables are.
-pub(super) const NEVER: &[(Fact, &str, &str)] = &[
-    (Fact::Ignores, "ignore", "ALTER IGNORE deletes rows, and each node would choose its own."),
-    (Fact::Opaque, "not-understood", "A clause was not understood."),
-];

@@ -2,15 +2,13 @@
 //! certification, and one of them fails.
 
 use super::refusal::refusal;
-use super::render::qualified;
-use super::render::type_of;
-use crate::ddl::ast::ReferentialAction;
-use crate::ddl::model::{Column, ColumnId, ForeignKey, Key, KeyKind, KeyPart, Table};
+use super::render::{qualified, type_of};
+use crate::ddl::model::{Column, ColumnId, ForeignKey, Key, KeyPart, Table};
 use crate::sql::quote_name as quote;
 
 /// A column of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Part {
+struct GuardedColumn {
     name: String,
     /// Its type, with character set and collation.
     kind: String,
@@ -21,7 +19,7 @@ struct Part {
 pub struct KeyGuard {
     /// The key's name.
     key: String,
-    parts: Vec<Part>,
+    parts: Vec<GuardedColumn>,
     /// A second row of the same key is refused: the table, and the columns that identify rows. `None` where every node does
     /// so by itself, and writers only have to notice each other.
     once: Option<(String, Vec<String>)>,
@@ -30,7 +28,7 @@ pub struct KeyGuard {
 /// A foreign key that not every node has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParentGuard {
-    parts: Vec<Part>,
+    parts: Vec<GuardedColumn>,
     /// The table with the foreign key.
     child: String,
     /// The parent's database, where it is another one, and its name.
@@ -42,21 +40,18 @@ pub struct ParentGuard {
 
 /// Rows that foreign keys change do not pass through triggers.
 fn is_changed_by_parents(table: &Table) -> bool {
-    use ReferentialAction::{Cascade, SetDefault, SetNull};
-    let acts = |action| matches!(action, Cascade | SetNull | SetDefault);
-    table.foreign_keys.iter().any(|key| acts(key.on_delete) || acts(key.on_update))
+    table.foreign_keys.iter().any(ForeignKey::cascades)
 }
 
 /// The columns of a key, as long as a trigger can name them on every node. Their types are those of `of`.
-fn parts(key: &Key, before: &Table, after: &Table, of: &Table) -> Option<Vec<Part>> {
+fn parts(key: &Key, before: &Table, after: &Table, of: &Table) -> Option<Vec<GuardedColumn>> {
     let part = |part: &KeyPart| {
         let (old, new) = (before.column_by_id(part.column)?, after.column_by_id(part.column)?);
         let plain = part.prefix.is_none() && old.generated.is_none() && new.generated.is_none();
         let named = old.name.eq_ignore_ascii_case(&new.name);
         let column = of.column_by_id(part.column)?;
-        let long =
-            column.data_type.base.is_text() || column.data_type.base.is_blob() || column.data_type.base.is_geometry();
-        (plain && named && !long).then(|| Part { name: column.name.clone(), kind: type_of(column) })
+        let long = column.data_type.base.is_text_or_blob() || column.data_type.base.is_geometry();
+        (plain && named && !long).then(|| GuardedColumn { name: column.name.clone(), kind: type_of(column) })
     };
     (key.without_overlaps.is_none() && !key.long_hash).then(|| key.parts.iter().map(part).collect())?
 }
@@ -96,7 +91,7 @@ pub(super) fn is_indexed(table: &Table, wanted: &Key) -> bool {
 fn begins_with(table: &Table, columns: &[ColumnId]) -> bool {
     table.keys.iter().any(|key| {
         let head = key.parts.get(..columns.len()).unwrap_or_default();
-        matches!(key.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
+        key.kind.is_ordinary()
             && !key.long_hash
             && !head.is_empty()
             && head.iter().all(|part| part.prefix.is_none() && columns.contains(&part.column))
@@ -111,7 +106,7 @@ pub(super) fn parent(key: &ForeignKey, before: &Table, after: &Table) -> Option<
     let part = |id: &_| {
         let (old, new) = (before.column_by_id(*id)?, after.column_by_id(*id)?);
         (is_written(old, new) && old.data_type == new.data_type)
-            .then(|| Part { name: new.name.clone(), kind: type_of(new) })
+            .then(|| GuardedColumn { name: new.name.clone(), kind: type_of(new) })
     };
     let database = key.parent_database.clone().or_else(|| before.database.clone());
     Some(ParentGuard {
@@ -124,17 +119,17 @@ pub(super) fn parent(key: &ForeignKey, before: &Table, after: &Table) -> Option<
 }
 
 /// `a = b AND ..` over the columns, with `left` and `right` before them.
-fn pairs(parts: &[Part], left: &str, equals: &str, right: &str) -> String {
-    let pair = |part: &Part| format!("{left}{0} {equals} {right}{0}", quote(&part.name));
+fn pairs(parts: &[GuardedColumn], left: &str, equals: &str, right: &str) -> String {
+    let pair = |part: &GuardedColumn| format!("{left}{0} {equals} {right}{0}", quote(&part.name));
     parts.iter().map(pair).collect::<Vec<_>>().join(" AND ")
 }
 
-fn list(parts: &[Part], before: &str) -> String {
+fn list(parts: &[GuardedColumn], before: &str) -> String {
     parts.iter().map(|part| format!("{before}{}", quote(&part.name))).collect::<Vec<_>>().join(", ")
 }
 
 /// True where no column of the key is NULL: no key holds such a row to anything.
-fn is_whole(parts: &[Part], row: &str) -> String {
+fn is_whole(parts: &[GuardedColumn], row: &str) -> String {
     parts.iter().map(|part| format!("{row}.{} IS NOT NULL", quote(&part.name))).collect::<Vec<_>>().join(" AND ")
 }
 
@@ -174,7 +169,7 @@ impl KeyGuard {
         if self.once.is_none() {
             return format!("IF {} THEN {} END IF;", is_whole(&self.parts, "OLD"), self.count(table, "OLD"));
         }
-        // A row from before the triggers has none here. To write one all the same tells other nodes to apply this change first.
+        // A row from before the triggers has none here. Writing one anyway makes other nodes apply this change first.
         format!(
             "IF {} THEN INSERT INTO {table} VALUES ({}, 0) ON DUPLICATE KEY UPDATE `guard n` = `guard n` - 1; END IF;",
             is_whole(&self.parts, "OLD"),

@@ -1,7 +1,7 @@
 //! Types, clauses and collations that not every server has.
 
 use crate::ddl::ast::{
-    Body, Class, ColumnDef, KeyDef, KeyOption, KeyType, Operation, PartitionOp, Statement, TypeName,
+    BaseType, Body, Class, ColumnDef, KeyDef, KeyOption, KeyType, Operation, PartitionOp, Statement,
 };
 use crate::sql::{Dialect, Lexer, ServerVersion, Span, Token, TokenKind, tokens};
 
@@ -91,10 +91,10 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
 
 fn of_column(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     let (name, since) = match column.data_type.name {
-        TypeName::Uuid => ("type UUID", ServerVersion::new(10, 7, 0)),
-        TypeName::Inet4 => ("type INET4", ServerVersion::new(10, 10, 0)),
-        TypeName::Vector => ("type VECTOR", ServerVersion::new(11, 7, 1)),
-        TypeName::XmlType => ("type XMLTYPE", ServerVersion::new(12, 3, 0)),
+        BaseType::Uuid => ("type UUID", ServerVersion::new(10, 7, 0)),
+        BaseType::Inet4 => ("type INET4", ServerVersion::new(10, 10, 0)),
+        BaseType::Vector => ("type VECTOR", ServerVersion::new(11, 7, 1)),
+        BaseType::XmlType => ("type XMLTYPE", ServerVersion::new(12, 3, 0)),
         _ => ("", OLDEST),
     };
     if since > OLDEST {

@@ -1,7 +1,8 @@
 //! Whether a column's new type holds every value of the old one, and what the server does with those that it does not.
 
-use crate::ddl::classify::types::max_bytes;
-use crate::ddl::model::{BaseType, ColumnType};
+use crate::ddl::ast::BaseType;
+use crate::ddl::classify::types::{capacity, max_bytes};
+use crate::ddl::model::ColumnType;
 
 /// What becomes of the values of a column whose type changes, once the rows are copied. Measured on 10.11.19
 /// (`tests/live/loss.rs`).
@@ -29,8 +30,8 @@ pub fn fit(old: &ColumnType, new: &ColumnType) -> Fit {
     if old.base.is_geometry() && new.base.is_geometry() {
         return Fit::Whole;
     }
-    if let Some(to) = Number::of(new) {
-        return match Number::of(old).or_else(|| Number::printed(old)) {
+    if let Some(to) = NumberRange::of(new) {
+        return match NumberRange::of(old).or_else(|| NumberRange::printed(old)) {
             Some(from) => from.into(to),
             None if is_string(&old.base) && new.base == BaseType::Decimal => Fit::Cut,
             // A member becomes its number.
@@ -60,7 +61,7 @@ const fn refused_if(refused: bool) -> Fit {
 
 /// What a number type holds.
 #[derive(Clone, Copy)]
-struct Number {
+struct NumberRange {
     low: i128,
     high: i128,
     /// Digits after the point; `None` for as many as fit.
@@ -72,19 +73,12 @@ struct Number {
 /// Beyond every number of a type with a known range.
 const ANY: i128 = i128::MAX;
 
-impl Number {
+impl NumberRange {
     const fn whole(low: i128, high: i128) -> Self {
         Self { low, high, decimals: Some(0), bits: None }
     }
 
     fn of(data_type: &ColumnType) -> Option<Self> {
-        let integer = |bits: u32| {
-            if data_type.unsigned {
-                Self::whole(0, (1 << bits) - 1)
-            } else {
-                Self::whole(-(1 << (bits - 1)), (1 << (bits - 1)) - 1)
-            }
-        };
         let floating = |bits: u32| Self {
             low: if data_type.unsigned { 0 } else { -ANY },
             high: ANY,
@@ -92,11 +86,10 @@ impl Number {
             bits: Some(bits),
         };
         Some(match data_type.base {
-            BaseType::TinyInt => integer(8),
-            BaseType::SmallInt => integer(16),
-            BaseType::MediumInt => integer(24),
-            BaseType::Int => integer(32),
-            BaseType::BigInt => integer(64),
+            ref base if base.is_integer() => {
+                let (low, high) = data_type.integer_range();
+                Self::whole(low, high)
+            }
             BaseType::Year => Self::whole(0, 2155),
             BaseType::Bit => Self::whole(0, (1 << data_type.length.unwrap_or(1).min(64)) - 1),
             BaseType::Float => floating(24),
@@ -172,9 +165,7 @@ fn temporal(old: &ColumnType, new: &ColumnType) -> Fit {
 
 /// CHAR, VARCHAR, the TEXTs, and their binary kin.
 const fn is_string(base: &BaseType) -> bool {
-    base.is_text()
-        || base.is_blob()
-        || matches!(base, BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary)
+    base.is_text_or_blob() || base.is_sized_string()
 }
 
 fn string(old: &ColumnType, new: &ColumnType) -> Fit {
@@ -214,29 +205,13 @@ const fn counts_characters(base: &BaseType) -> bool {
     matches!(base, BaseType::Char | BaseType::VarChar)
 }
 
-/// The most characters, and the most bytes, that a string type holds.
-fn capacity(data_type: &ColumnType) -> (u64, u64) {
-    let both = |bytes: u64| (bytes, bytes);
-    match data_type.base {
-        BaseType::TinyText | BaseType::TinyBlob => both(255),
-        BaseType::Text | BaseType::Blob => both(65_535),
-        BaseType::MediumText | BaseType::MediumBlob => both(16_777_215),
-        BaseType::LongText | BaseType::LongBlob => both(u64::from(u32::MAX)),
-        BaseType::Char | BaseType::VarChar => {
-            let characters = data_type.length.unwrap_or(1);
-            (characters, characters * max_bytes(data_type.charset.as_deref()))
-        }
-        _ => both(data_type.length.unwrap_or(1)),
-    }
-}
-
 /// The most characters that a value takes as a text; `None` where that is not known.
 fn longest(data_type: &ColumnType) -> Option<u64> {
     let fraction = data_type.decimals.filter(|decimals| *decimals > 0).map_or(0, |decimals| u64::from(decimals) + 1);
     let member = |member: &String| member.chars().count() as u64;
     Some(match &data_type.base {
         base if base.is_integer() => {
-            let number = Number::of(data_type)?;
+            let number = NumberRange::of(data_type)?;
             number.low.to_string().len().max(number.high.to_string().len()) as u64
         }
         BaseType::Decimal => data_type.length.unwrap_or(10) + 2,

@@ -54,17 +54,13 @@ pub(super) fn in_one(alter: &AlterTable, text: &str) -> Option<String> {
             Operation::DropColumn { name, .. } if adds(alter, &name.value).is_some() => {}
             Operation::AddColumn { column, .. } if dropped(&column.name.value) => clauses.push(modify(clause, text)?),
             // In `ADD (a INT, b INT)` a column's text is no clause.
-            Operation::AddColumn { .. } if !begins_with_add(clause, text) => {
+            Operation::AddColumn { .. } if !clause.begins_with_add(text) => {
                 clauses.push(format!("ADD COLUMN {}", clause.span.of(text)));
             }
             _ => clauses.push(clause.span.of(text).to_owned()),
         }
     }
     Some(format!("ALTER TABLE {} {}", alter.table.span().of(text), clauses.join(", ")))
-}
-
-fn begins_with_add(clause: &Clause, text: &str) -> bool {
-    clause.span.of(text).get(..3).is_some_and(|word| word.eq_ignore_ascii_case("ADD"))
 }
 
 /// The clause as MODIFY. A key or a reference in the definition would be made a second time, and computed values keep

@@ -13,10 +13,9 @@ use serde::{Deserialize, Serialize};
 pub use fit::{Fit, fit};
 
 use super::ast::{
-    AlterTable, Body, Clause, ColumnDef, KeyType, Kind, ObjectName, Operation, PartitionNames, PartitionOp, Statement,
-    TypeName,
+    AlterTable, BaseType, Body, Clause, ColumnDef, Kind, ObjectName, Operation, PartitionNames, PartitionOp, Statement,
 };
-use super::model::{Column, Key, KeyKind, Table, same_name};
+use super::model::{Column, Table, same_name};
 use super::profile::ServerProfile;
 use crate::sql::Span;
 
@@ -213,7 +212,7 @@ pub fn losses(
                 Operation::AddColumn { column, .. } => Some(column.name.value.to_lowercase()),
                 _ => None,
             });
-            let mut found = Altered { alter, before, after, profile, added: added.collect() }.losses();
+            let mut found = AlterLosses { alter, before, after, profile, added: added.collect() }.losses();
             if let Some((_, first)) = found.iter_mut().find(|(_, loss)| loss.is_added_again()) {
                 first.keep = keep::in_one(alter, text);
             }
@@ -238,7 +237,7 @@ fn may_destroy(kind: Kind, text: &str) -> bool {
 }
 
 /// ALTER TABLE on a table.
-struct Altered<'a> {
+struct AlterLosses<'a> {
     alter: &'a AlterTable,
     before: Option<&'a Table>,
     after: Option<&'a Table>,
@@ -247,7 +246,7 @@ struct Altered<'a> {
     added: HashSet<String>,
 }
 
-impl Altered<'_> {
+impl AlterLosses<'_> {
     fn losses(&self) -> Vec<(Option<Span>, Loss)> {
         let mut found = Vec::new();
         let mut deletes = false;
@@ -265,22 +264,17 @@ impl Altered<'_> {
     /// Whether rows that are there may have no place in the table after a clause. ALTER IGNORE deletes them (measured).
     fn may_refuse_rows(&self, operation: &Operation) -> bool {
         let narrows =
-            |def: &ColumnDef| def.key.is_some() || def.check.is_some() || def.data_type.name == TypeName::Json;
+            |def: &ColumnDef| def.key.is_some() || def.check.is_some() || def.data_type.name == BaseType::Json;
         // Another type may make values equal that a unique key held apart.
         let unique = |name: Option<&str>| {
             self.before.is_none_or(|table| {
                 let id = name.and_then(|name| table.column(name)).map(|column| column.id);
-                let unique = |key: &&Key| matches!(key.kind, KeyKind::Primary | KeyKind::Unique);
-                table
-                    .keys
-                    .iter()
-                    .filter(unique)
-                    .flat_map(|key| &key.parts)
-                    .any(|part| id.is_none_or(|id| part.column == id))
+                let mut parts = table.keys.iter().filter(|key| key.kind.is_unique()).flat_map(|key| &key.parts);
+                parts.any(|part| id.is_none_or(|id| part.column == id))
             })
         };
         match operation {
-            Operation::AddKey(key) => matches!(key.key_type, KeyType::Primary | KeyType::Unique),
+            Operation::AddKey(key) => key.key_type.is_unique(),
             Operation::AddCheck(_) | Operation::PartitionBy(_) => true,
             Operation::ConvertCharset { .. } => unique(None),
             Operation::ModifyColumn { column, .. } => narrows(column) || unique(Some(&column.name.value)),
@@ -329,11 +323,7 @@ impl Altered<'_> {
     fn converted(&self) -> Vec<Lost> {
         let (Some(before), Some(after)) = (self.before, self.after) else { return Vec::new() };
         let redefined = |old: &Column| {
-            self.alter.operations().any(|other| match other {
-                Operation::ModifyColumn { column, .. } => same_name(&column.name.value, &old.name),
-                Operation::ChangeColumn { old: name, .. } => same_name(&name.value, &old.name),
-                _ => false,
-            })
+            self.alter.operations().filter_map(Operation::redefined).any(|(name, _)| same_name(&name.value, &old.name))
         };
         let kept = before.columns.iter().filter(|old| !redefined(old));
         kept.filter_map(|old| self.changed(old, after.column_by_id(old.id)?)).collect()

@@ -9,14 +9,14 @@ use super::build::{PendingKey, foreign, json_check, numbered, partition};
 use super::charset;
 use super::resolve;
 use super::table::same_name;
-use super::{BaseType, Column, ColumnDefault, ColumnId, HiddenDocId, KeyKind, Partition, Settings, Table, Visibility};
+use super::{Column, ColumnDefault, ColumnId, HiddenDocId, Partition, Settings, Table, Visibility};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{
     AlterTable, ColumnDef, ColumnKey, ColumnPosition, Ident, KeyType, Operation, PartitionOp, TableOption,
 };
 
 /// What lets a clause pass where there is nothing to do.
-pub(super) const PASSES: &str = "IF EXISTS passes over what does not exist.";
+pub(in crate::ddl) const PASSES: &str = "IF EXISTS passes over what does not exist.";
 /// The same for a clause that makes something.
 pub(super) const KEEPS: &str = "IF NOT EXISTS keeps what is there.";
 
@@ -32,7 +32,7 @@ struct Placed<'a> {
     position: Option<&'a ColumnPosition>,
 }
 
-struct Work<'a> {
+struct Alteration<'a> {
     before: &'a Table,
     table: Table,
     settings: &'a Settings,
@@ -53,7 +53,7 @@ pub(super) fn alter(
     settings: &Settings,
 ) -> Altered {
     let table = before.clone();
-    let mut work = Work { before, table, settings, text, inherited, converted: None, problems: Vec::new() };
+    let mut work = Alteration { before, table, settings, text, inherited, converted: None, problems: Vec::new() };
     let operations: Vec<&Operation> = alter.operations().collect();
     work.options(&operations);
     work.drops(&operations);
@@ -67,7 +67,7 @@ pub(super) fn alter(
     Altered { table: work.table, problems: work.problems }
 }
 
-impl<'a> Work<'a> {
+impl<'a> Alteration<'a> {
     fn problem(&mut self, name: &Ident, text: String) {
         self.problems.push(Refusal::fit(name.span, text));
     }
@@ -111,10 +111,7 @@ impl<'a> Work<'a> {
             }
             written => charset::resolve(Some(written), collation, (None, None), self.settings),
         };
-        let is_text = |column: &Column| {
-            column.data_type.base.has_charset() && column.data_type.charset.as_deref() != Some("binary")
-        };
-        for column in self.table.columns.all_mut(is_text) {
+        for column in self.table.columns.all_mut(is_converted) {
             let data_type = &mut column.data_type;
             data_type.base =
                 resolve::text_for_charset(&data_type.base, data_type.charset.as_deref(), charset.as_deref());
@@ -137,7 +134,7 @@ impl<'a> Work<'a> {
                     None => self.problem(name, format!("There is no column `{}` to drop. {}", name.value, PASSES)),
                 },
                 Operation::DropPrimaryKey { if_exists } => {
-                    self.table.keys.retain(|key| key.kind != KeyKind::Primary);
+                    self.table.keys.retain(|key| key.kind != KeyType::Primary);
                     if self.before.primary_key().is_none() && !if_exists {
                         self.problems.push(Refusal::fit(None, "There is no primary key to drop."));
                     }
@@ -228,18 +225,18 @@ impl<'a> Work<'a> {
         let count = |table: &Table| table.checks.len() + table.foreign_keys.len() + table.keys.len();
         let before = count(&self.table);
         if name.eq_ignore_ascii_case("primary") {
-            self.table.keys.retain(|key| key.kind != KeyKind::Primary);
+            self.table.keys.retain(|key| key.kind != KeyType::Primary);
         }
         self.table.checks.retain(|check| check.column.is_some() || !same_name(&check.name, name));
         if before == count(&self.table) {
             self.table.foreign_keys.retain(|key| !same_name(&key.name, name));
         }
         if before == count(&self.table) {
-            self.table.keys.retain(|key| key.kind != KeyKind::Unique || !same_name(&key.name, name));
+            self.table.keys.retain(|key| key.kind != KeyType::Unique || !same_name(&key.name, name));
         }
         let went = self.before.foreign_key(name).is_some()
             || self.before.checks.iter().any(|check| check.column.is_none() && same_name(&check.name, name))
-            || self.before.key(name).is_some_and(|key| matches!(key.kind, KeyKind::Primary | KeyKind::Unique));
+            || self.before.key(name).is_some_and(|key| key.kind.is_unique());
         if before == count(&self.table) && !went && !if_exists {
             let text = format!("There is no constraint `{name}` to drop. {}", PASSES);
             self.problem(written, text);
@@ -259,13 +256,10 @@ impl<'a> Work<'a> {
         let mut defined: HashSet<String> = HashSet::new();
         for operation in operations {
             match operation {
-                Operation::ModifyColumn { if_exists, column, position } => {
+                Operation::ModifyColumn { if_exists, column, position }
+                | Operation::ChangeColumn { if_exists, column, position, .. } => {
                     defined.insert(column.name.value.to_lowercase());
-                    let found = self.redefine(&column.name, column, *if_exists, position.as_ref(), &mut placed);
-                    defs.extend(found.then_some(&**column));
-                }
-                Operation::ChangeColumn { if_exists, old, column, position } => {
-                    defined.insert(column.name.value.to_lowercase());
+                    let old = operation.redefined().map_or(&column.name, |(old, _)| old);
                     let found = self.redefine(old, column, *if_exists, position.as_ref(), &mut placed);
                     defs.extend(found.then_some(&**column));
                 }
@@ -335,11 +329,8 @@ impl<'a> Work<'a> {
     fn convert_defined(&mut self, defs: &[&ColumnDef]) {
         let Some((charset, collation)) = &self.converted else { return };
         let defined = |column: &Column| defs.iter().any(|def| same_name(&def.name.value, &column.name));
-        for column in self.table.columns.all_mut(defined) {
-            let data_type = &mut column.data_type;
-            if data_type.base.has_charset() && data_type.charset.as_deref() != Some("binary") {
-                (data_type.charset, data_type.collation) = (charset.clone(), collation.clone());
-            }
+        for column in self.table.columns.all_mut(defined).filter(|column| is_converted(column)) {
+            (column.data_type.charset, column.data_type.collation) = (charset.clone(), collation.clone());
         }
     }
 
@@ -380,9 +371,8 @@ impl<'a> Work<'a> {
     /// A prefix that is no longer shorter than its column, or no longer of a type that has one, goes.
     fn shorten_keys(&mut self, column: &Column) {
         let data_type = &column.data_type;
-        let sized =
-            matches!(data_type.base, BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary);
-        let blob = data_type.base.is_text() || data_type.base.is_blob() || data_type.base.is_geometry();
+        let sized = data_type.base.is_sized_string();
+        let blob = data_type.base.is_text_or_blob() || data_type.base.is_geometry();
         for part in self.table.keys.iter_mut().flat_map(|key| &mut key.parts) {
             if part.column == column.id {
                 part.prefix = part
@@ -556,6 +546,11 @@ impl<'a> Work<'a> {
             _ => {}
         }
     }
+}
+
+/// Whether CONVERT TO CHARACTER SET changes the column.
+fn is_converted(column: &Column) -> bool {
+    column.data_type.base.has_charset() && column.data_type.charset.as_deref() != Some("binary")
 }
 
 /// Whether a clause adds a column of this name.

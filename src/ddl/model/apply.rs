@@ -196,24 +196,18 @@ impl Catalog {
 
     fn create_table(&mut self, create: &CreateTable, text: &str, database: Option<&str>) -> Applied {
         let name = &create.table;
-        let exists = self.known(name, database);
+        let exists = self.known(name, database).filter(|_| !create.or_replace && !create.temporary);
         if create.or_replace {
             self.home(name, database).lost_triggers = true;
         }
-        if let Some(table) = &exists
-            && !create.or_replace
-            && !create.temporary
-        {
-            if create.if_not_exists {
-                return Applied { before: exists.clone(), after: exists, problems: Vec::new() };
-            }
-            // A dump may hold a stand-in for a view before the view, or a table twice: the later one counts.
-            let problem = format!("The table {} is there already. {KEEPS}", table.name);
-            let mut applied = self.new_table(create, text, database);
-            applied.problems.push(Refusal::fit(name.span(), problem));
-            return applied;
+        if exists.is_some() && create.if_not_exists {
+            return Applied { before: exists.clone(), after: exists, problems: Vec::new() };
         }
-        self.new_table(create, text, database)
+        // A dump may hold a stand-in for a view before the view, or a table twice: the later one counts.
+        let mut applied = self.new_table(create, text, database);
+        let problem = exists.map(|table| format!("The table {} is there already. {KEEPS}", table.name));
+        applied.problems.extend(problem.map(|text| Refusal::fit(name.span(), text)));
+        applied
     }
 
     fn new_table(&mut self, create: &CreateTable, text: &str, database: Option<&str>) -> Applied {

@@ -1,17 +1,16 @@
 //! CREATE TABLE to a table.
 
-use super::charset;
-use super::keys::NewKey;
 use super::resolve;
 use super::table::same_name;
 use super::{
-    BaseType, Check, Column, ColumnDefault, ColumnId, ColumnType, ForeignKey, HiddenDocId, KeyKind, KeyPart, Partition,
-    Partitioning, Period, Settings, Table, TableOptions, Versioning, Visibility,
+    Check, Column, ColumnDefault, ColumnId, ColumnType, ForeignKey, HiddenDocId, KeyPart, Partition, Partitioning,
+    Period, Settings, Table, TableOptions, Versioning, Visibility,
 };
+use super::{Key, charset};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{
-    CheckDef, ColumnDef, ColumnKey, CreateSource, CreateTable, Expr, ForeignKeyDef, Ident, KeyDef, PartitionBy,
-    PartitionDef, PartitionMethod, PartitionValues, References, ReferentialAction, TableOption, TypeName,
+    BaseType, CheckDef, ColumnDef, ColumnKey, CreateSource, CreateTable, Expr, ForeignKeyDef, Ident, KeyDef, KeyType,
+    PartitionBy, PartitionDef, PartitionMethod, PartitionValues, References, ReferentialAction, TableOption,
 };
 use crate::sql::quote_name;
 
@@ -54,25 +53,7 @@ impl Table {
     /// A table without columns.
     pub(super) fn empty(database: Option<String>, name: String, settings: &Settings) -> Self {
         let options = TableOptions { engine: settings.engine.clone(), ..TableOptions::default() };
-        Self {
-            database,
-            name,
-            temporary: false,
-            columns: super::Columns::default(),
-            keys: Vec::new(),
-            foreign_keys: Vec::new(),
-            checks: Vec::new(),
-            periods: Vec::new(),
-            versioning: None,
-            partitioning: None,
-            options,
-            incomplete: false,
-            supposed: false,
-            charset_assumed: false,
-            hidden_doc_id: HiddenDocId::Gone,
-            old_format: None,
-            next_id: 0,
-        }
+        Self { database, name, options, hidden_doc_id: HiddenDocId::Gone, ..Self::default() }
     }
 
     /// The table that CREATE TABLE makes. `inherited` is the database's character set and collation. A table that
@@ -214,9 +195,9 @@ impl Table {
         match pending {
             PendingKey::Key(def) => self.add_key_def(def),
             PendingKey::Column(column, key) => {
-                let kind = if key == ColumnKey::Primary { KeyKind::Primary } else { KeyKind::Unique };
+                let kind = if key == ColumnKey::Primary { KeyType::Primary } else { KeyType::Unique };
                 let parts = vec![KeyPart { column, prefix: None, descending: false }];
-                self.add_key(NewKey { name: None, kind, parts, generated_for_fk: false }, |_| {});
+                self.add_key(Key { kind, parts, ..Key::default() });
                 Ok(())
             }
             PendingKey::ForeignKey(name, columns, references) => self.add_foreign_key(name, &columns, references),
@@ -239,8 +220,8 @@ impl Table {
         }
         let parts = ids.iter().map(|column| KeyPart { column: *column, prefix: None, descending: false }).collect();
         let key_name = name.map(|name| name.value.clone());
-        let new = NewKey { name: key_name.clone(), kind: KeyKind::Index, parts, generated_for_fk: true };
-        self.add_key(new, |_| {});
+        let name = key_name.clone().unwrap_or_default();
+        self.add_key(Key { name, kind: KeyType::Index, parts, generated_for_fk: true, ..Key::default() });
         // Engines without foreign keys read them and forget them; the key stays.
         if !self.is_innodb() {
             return Ok(());
@@ -271,7 +252,7 @@ impl Table {
 
     /// The checks of a column definition; JSON brings one of its own.
     pub(super) fn add_column_checks(&mut self, def: &ColumnDef, text: &str) {
-        if def.check.is_none() && def.data_type.name != TypeName::Json {
+        if def.check.is_none() && def.data_type.name != BaseType::Json {
             return;
         }
         let Some(column) = self.column(&def.name.value).map(|column| column.id) else { return };
@@ -346,19 +327,10 @@ impl Table {
             id,
             name: name.to_owned(),
             data_type: ColumnType { decimals: Some(6), ..ColumnType::bare(BaseType::Timestamp) },
-            nullable: false,
-            maybe_nullable: false,
-            default: ColumnDefault::None,
-            on_update_now: false,
-            auto_increment: false,
-            generated: None,
             visibility: Visibility::System,
-            comment: String::new(),
-            without_versioning: false,
             row_start: start,
             row_end: !start,
-            compressed: None,
-            options: std::collections::BTreeMap::new(),
+            ..Column::default()
         });
         id
     }
@@ -448,12 +420,5 @@ pub(super) fn partition(def: &PartitionDef, text: &str) -> Partition {
 pub(super) fn numbered(from: u32, count: u32) -> Vec<Partition> {
     // The server allows 8192 partitions; more in a text are an error there, and no reason for much memory here.
     let names = (from..from.saturating_add(count.min(8192))).map(|number| format!("p{number}"));
-    names
-        .map(|name| Partition {
-            name,
-            values: None,
-            subpartitions: Vec::new(),
-            options: std::collections::BTreeMap::new(),
-        })
-        .collect()
+    names.map(|name| Partition { name, ..Partition::default() }).collect()
 }

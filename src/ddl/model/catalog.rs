@@ -45,7 +45,7 @@ pub struct Database {
 type Stood = Option<([bool; 2], Option<Object>)>;
 
 /// What names stood for, by database and name.
-pub(in crate::ddl) struct Kept(Vec<(String, String, Stood)>);
+pub(in crate::ddl) struct Checkpoint(Vec<(String, String, Stood)>);
 
 /// What is known about a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -201,7 +201,7 @@ impl Catalog {
     }
 
     /// What these names stand for, to be put back.
-    pub(in crate::ddl) fn keep(&self, names: &[ObjectName], database: Option<&str>) -> Kept {
+    pub(in crate::ddl) fn keep(&self, names: &[ObjectName], database: Option<&str>) -> Checkpoint {
         let mut kept = Vec::new();
         for name in names {
             let database = name.database_or(database).unwrap_or_default();
@@ -214,11 +214,11 @@ impl Catalog {
                 kept.push((home, object.clone(), was));
             }
         }
-        Kept(kept)
+        Checkpoint(kept)
     }
 
     /// Puts names back as they were kept.
-    pub(in crate::ddl) fn put_back(&mut self, kept: Kept) {
+    pub(in crate::ddl) fn put_back(&mut self, kept: Checkpoint) {
         for (home, name, was) in kept.0 {
             let Some(([complete, lost_triggers], object)) = was else {
                 self.databases.remove(&home);

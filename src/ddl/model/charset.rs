@@ -64,12 +64,12 @@ pub(in crate::ddl) fn is_charset(name: &str) -> bool {
 
 /// A character set's name without its alias: `utf8` is `utf8mb3` unless `old_mode` says otherwise, which is not the
 /// default.
-pub(super) fn canonical(name: &str) -> String {
+pub(in crate::ddl) fn canonical(name: &str) -> String {
     if name == "utf8" { "utf8mb3".to_owned() } else { name.to_owned() }
 }
 
 /// `utf8_bin` is `utf8mb3_bin`.
-pub(super) fn canonical_collation(name: &str) -> String {
+pub(in crate::ddl) fn canonical_collation(name: &str) -> String {
     name.strip_prefix("utf8_").map_or_else(|| name.to_owned(), |rest| format!("utf8mb3_{rest}"))
 }
 

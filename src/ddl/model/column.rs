@@ -6,13 +6,14 @@ use super::ColumnType;
 use crate::ddl::ast::GeneratedKind;
 
 /// A column's identity: it survives renames, so that the table before and after a statement can be compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ColumnId(pub u32);
 
 /// The visibility of a column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Visibility {
     /// Everyone.
+    #[default]
     Visible,
     /// INVISIBLE: whoever names it.
     Invisible,
@@ -21,9 +22,10 @@ pub enum Visibility {
 }
 
 /// The value that a column gets when an INSERT does not name it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ColumnDefault {
     /// There is none: the column is NOT NULL without DEFAULT, generated, or AUTO_INCREMENT.
+    #[default]
     None,
     /// NULL, written or implied.
     Null,
@@ -60,7 +62,7 @@ pub struct Generated {
 }
 
 /// A column.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Column {
     /// Its identity.
     pub id: ColumnId,

@@ -1,20 +1,10 @@
 //! Keys: names, order, and what the server adds or leaves out.
 
-use std::collections::BTreeMap;
-
 use super::charset::bytes_per_character;
 use super::table::same_name;
-use super::{BaseType, Column, ColumnId, Key, KeyId, KeyKind, KeyPart, Table};
+use super::{Column, ColumnId, Key, KeyId, KeyPart, Table};
 use crate::ddl::Refusal;
-use crate::ddl::ast::{IndexType, KeyDef, KeyOption, KeyType};
-
-/// What a new key is made of.
-pub(super) struct NewKey {
-    pub(super) name: Option<String>,
-    pub(super) kind: KeyKind,
-    pub(super) parts: Vec<KeyPart>,
-    pub(super) generated_for_fk: bool,
-}
+use crate::ddl::ast::{BaseType, IndexType, KeyDef, KeyOption, KeyType};
 
 impl Table {
     /// A new identity.
@@ -25,14 +15,7 @@ impl Table {
 
     /// The key that a definition makes; `None` where it names a column that is not there.
     pub(super) fn add_key_def(&mut self, def: &KeyDef) -> Result<(), Refusal> {
-        let kind = match def.key_type {
-            KeyType::Primary => KeyKind::Primary,
-            KeyType::Unique => KeyKind::Unique,
-            KeyType::Plain => KeyKind::Index,
-            KeyType::Fulltext => KeyKind::Fulltext,
-            KeyType::Spatial => KeyKind::Spatial,
-            KeyType::Vector => KeyKind::Vector,
-        };
+        let kind = def.key_type;
         let mut parts = Vec::with_capacity(def.parts.len());
         for part in &def.parts {
             let Some(column) = self.column(&part.column.value) else {
@@ -41,57 +24,37 @@ impl Table {
             };
             let prefix = part.prefix.filter(|prefix| prefix_counts(column, *prefix));
             // The other kinds have no order, and a hash neither.
-            let ordered = matches!(kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
-                && def.using() != Some(IndexType::Hash);
+            let ordered = kind.is_ordinary() && def.using() != Some(IndexType::Hash);
             parts.push(KeyPart { column: column.id, prefix, descending: part.descending && ordered });
         }
-        let name = def.written_name().map(|name| name.value.clone());
-        self.add_key(NewKey { name, kind, parts, generated_for_fk: false }, |key| {
-            key.without_overlaps = def.without_overlaps.as_ref().map(|period| period.value.clone());
-            for option in &def.options {
-                match option {
-                    KeyOption::Using(using) => key.using = Some(*using),
-                    KeyOption::KeyBlockSize(size) => key.key_block_size = Some(*size),
-                    KeyOption::Comment(comment) => key.comment.clone_from(comment),
-                    KeyOption::Parser(parser) => key.parser = Some(parser.clone()),
-                    KeyOption::Ignored(ignored) => key.ignored = *ignored,
-                    KeyOption::Clustering(on) => {
-                        key.options.insert("clustering".to_owned(), on.to_string());
-                    }
-                    KeyOption::Other(option) => {
-                        key.options.insert(option.name.clone(), option.value.clone());
-                    }
+        let name = def.written_name().map(|name| name.value.clone()).unwrap_or_default();
+        let without_overlaps = def.without_overlaps.as_ref().map(|period| period.value.clone());
+        let mut key = Key { name, kind, parts, without_overlaps, ..Key::default() };
+        for option in &def.options {
+            match option {
+                KeyOption::Using(using) => key.using = Some(*using),
+                KeyOption::KeyBlockSize(size) => key.key_block_size = Some(*size),
+                KeyOption::Comment(comment) => key.comment.clone_from(comment),
+                KeyOption::Parser(parser) => key.parser = Some(parser.clone()),
+                KeyOption::Ignored(ignored) => key.ignored = *ignored,
+                KeyOption::Clustering(on) => {
+                    key.options.insert("clustering".to_owned(), on.to_string());
+                }
+                KeyOption::Other(option) => {
+                    key.options.insert(option.name.clone(), option.value.clone());
                 }
             }
-        });
+        }
+        self.add_key(key);
         Ok(())
     }
 
-    /// Adds a key under its own name or one that the server would give it.
-    pub(super) fn add_key(&mut self, new: NewKey, finish: impl FnOnce(&mut Key)) {
-        let id = KeyId(self.fresh_id());
-        let name = match new.name {
-            _ if new.kind == KeyKind::Primary => "PRIMARY".to_owned(),
-            Some(name) => name,
-            // It gets one when it is known which keys stay.
-            None => String::new(),
-        };
-        let mut key = Key {
-            id,
-            name,
-            kind: new.kind,
-            parts: new.parts,
-            using: None,
-            long_hash: false,
-            ignored: false,
-            generated_for_fk: new.generated_for_fk,
-            without_overlaps: None,
-            comment: String::new(),
-            parser: None,
-            key_block_size: None,
-            options: BTreeMap::new(),
-        };
-        finish(&mut key);
+    /// Gives a key its identity and adds it. One with an empty name gets a name when it is known which keys stay.
+    pub(super) fn add_key(&mut self, mut key: Key) {
+        key.id = KeyId(self.fresh_id());
+        if key.kind == KeyType::Primary {
+            "PRIMARY".clone_into(&mut key.name);
+        }
         self.keys.push(key);
     }
 
@@ -142,12 +105,12 @@ impl Table {
         let nullable =
             key.parts.iter().any(|part| self.column_by_id(part.column).is_some_and(|column| column.nullable));
         match key.kind {
-            KeyKind::Primary => (0, false),
-            KeyKind::Unique if !nullable => (1, partial),
-            KeyKind::Unique => (2, partial),
-            KeyKind::Index | KeyKind::Spatial => (3, false),
-            KeyKind::Fulltext => (4, false),
-            KeyKind::Vector => (5, false),
+            KeyType::Primary => (0, false),
+            KeyType::Unique if !nullable => (1, partial),
+            KeyType::Unique => (2, partial),
+            KeyType::Index | KeyType::Spatial => (3, false),
+            KeyType::Fulltext => (4, false),
+            KeyType::Vector => (5, false),
         }
     }
 
@@ -157,7 +120,7 @@ impl Table {
         for (index, key) in self.keys.iter().enumerate().filter(|(_, key)| key.generated_for_fk) {
             let covers = |(other_index, other): (usize, &Key)| {
                 other_index != index
-                    && matches!(other.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
+                    && other.kind.is_ordinary()
                     && other.parts.len() >= key.parts.len()
                     && other.parts.iter().zip(&key.parts).all(|(a, b)| a.column == b.column && a.prefix == b.prefix)
                     // If two generated keys have the same columns, the last stays.
@@ -193,22 +156,19 @@ impl Table {
     /// Parts that are too long for a plain key are cut, with a warning; a key on a POINT holds its 25 bytes.
     fn cut_long_parts(&mut self, index: usize) {
         let key = &self.keys[index];
-        if !matches!(key.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index) {
+        if !key.kind.is_ordinary() {
             return;
         }
-        let limit = self.key_limits().filter(|_| key.kind == KeyKind::Index).map(|(part, _)| part);
+        let limit = self.key_limits().filter(|_| key.kind == KeyType::Index).map(|(part, _)| part);
         let mut parts = key.parts.clone();
         for part in &mut parts {
             let Some(column) = self.column_by_id(part.column) else { continue };
-            let data_type = &column.data_type;
-            let width =
-                if data_type.base.has_charset() { bytes_per_character(data_type.charset.as_deref()) } else { 1 };
-            if data_type.base == BaseType::Point && part.prefix.is_none() {
+            if column.data_type.base == BaseType::Point && part.prefix.is_none() {
                 part.prefix = Some(25);
             } else if let Some(limit) = limit
                 && part_bytes(column, part).is_none_or(|bytes| bytes > limit)
             {
-                part.prefix = Some(limit / width);
+                part.prefix = Some(limit / character_bytes(column));
             }
         }
         self.keys[index].parts = parts;
@@ -216,7 +176,7 @@ impl Table {
 
     /// Source: mysql_prepare_create_table() in sql/sql_table.cc.
     fn needs_hash(&self, key: &Key) -> bool {
-        if key.kind != KeyKind::Unique || key.without_overlaps.is_some() {
+        if key.kind != KeyType::Unique || key.without_overlaps.is_some() {
             return false;
         }
         let engine = self.options.engine.as_str();
@@ -239,27 +199,24 @@ impl Table {
 
 /// Whether a written prefix is one: the server forgets a prefix as long as the column.
 fn prefix_counts(column: &Column, prefix: u64) -> bool {
-    match column.data_type.base {
-        BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary => {
-            column.data_type.length.is_none_or(|length| prefix < length)
-        }
-        _ => true,
-    }
+    !column.data_type.base.is_sized_string() || column.data_type.length.is_none_or(|length| prefix < length)
+}
+
+/// Bytes of the longest character of a column; 1 where it has no character set.
+fn character_bytes(column: &Column) -> u64 {
+    let data_type = &column.data_type;
+    if data_type.base.has_charset() { bytes_per_character(data_type.charset.as_deref()) } else { 1 }
 }
 
 /// How many bytes of a column a key holds; `None` for a blob without a prefix.
 fn part_bytes(column: &Column, part: &KeyPart) -> Option<u64> {
     let data_type = &column.data_type;
-    let width = if data_type.base.has_charset() { bytes_per_character(data_type.charset.as_deref()) } else { 1 };
+    let width = character_bytes(column);
     let characters = match part.prefix {
         Some(prefix) => prefix,
-        None if data_type.base.is_text() || data_type.base.is_blob() => return None,
-        None => match data_type.base {
-            BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary => {
-                data_type.length.unwrap_or(1)
-            }
-            _ => 8 / width,
-        },
+        None if data_type.base.is_text_or_blob() => return None,
+        None if data_type.base.is_sized_string() => data_type.length.unwrap_or(1),
+        None => 8 / width,
     };
     Some(characters * width)
 }

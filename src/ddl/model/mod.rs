@@ -22,18 +22,21 @@ mod tests;
 mod types;
 
 pub(super) use accounts::accounts;
+pub(super) use alter::PASSES;
 pub use apply::Applied;
 pub(in crate::ddl) use build::engine_name;
 pub use catalog::{Catalog, Database, Lookup, Object};
 pub(crate) use charset::bytes_per_character;
-pub(super) use charset::{is_charset, of_collation as charset_of};
+pub(super) use charset::{canonical, canonical_collation, is_charset, of_collation as charset_of};
 pub use column::{Column, ColumnDefault, ColumnId, Generated, Visibility};
 pub use columns::{ColumnIter, Columns};
 pub(super) use resolve::lone_column;
 pub use settings::Settings;
 pub(crate) use table::same_name;
 pub use table::{
-    Check, ForeignKey, HiddenDocId, Key, KeyId, KeyKind, KeyPart, Partition, Partitioning, Period, Table, TableOptions,
+    Check, ForeignKey, HiddenDocId, Key, KeyId, KeyPart, Partition, Partitioning, Period, Table, TableOptions,
     Versioning,
 };
-pub use types::{BaseType, ColumnType};
+pub use types::ColumnType;
+
+pub use super::ast::BaseType;

@@ -1,8 +1,8 @@
 //! Written types and columns to resolved ones.
 
 use super::charset::{self, bytes_per_character};
-use super::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Generated, Settings, Table, Visibility};
-use crate::ddl::ast::{ColumnDef, ColumnKey, DataType, DefaultValue, Expr, TypeName};
+use super::{Column, ColumnDefault, ColumnId, ColumnType, Generated, Settings, Table, Visibility};
+use crate::ddl::ast::{BaseType, ColumnDef, ColumnKey, DataType, DefaultValue, Expr};
 
 /// The TEXT or BLOB that holds this many bytes.
 fn by_capacity(bytes: u64, sizes: [BaseType; 4]) -> BaseType {
@@ -33,52 +33,15 @@ pub(super) fn text_for_charset(base: &BaseType, old: Option<&str>, new: Option<&
 /// The base type that a written type stands for, before its character set is looked at.
 fn base(written: &DataType) -> BaseType {
     match &written.name {
-        TypeName::TinyInt | TypeName::Bool => BaseType::TinyInt,
-        TypeName::SmallInt => BaseType::SmallInt,
-        TypeName::MediumInt => BaseType::MediumInt,
-        TypeName::Int => BaseType::Int,
-        TypeName::BigInt | TypeName::Serial => BaseType::BigInt,
-        TypeName::Decimal => BaseType::Decimal,
+        BaseType::Bool => BaseType::TinyInt,
+        BaseType::Serial => BaseType::BigInt,
+        BaseType::Json => BaseType::LongText,
         // FLOAT(p) is a double from 25 bits on.
-        TypeName::Float if written.decimals.is_none() && written.length.is_some_and(|bits| bits > 24) => {
+        BaseType::Float if written.decimals.is_none() && written.length.is_some_and(|bits| bits > 24) => {
             BaseType::Double
         }
-        TypeName::Float => BaseType::Float,
-        TypeName::Double => BaseType::Double,
-        TypeName::Bit => BaseType::Bit,
-        TypeName::Char => BaseType::Char,
-        TypeName::VarChar => BaseType::VarChar,
-        TypeName::Binary => BaseType::Binary,
-        TypeName::VarBinary => BaseType::VarBinary,
-        TypeName::TinyText => BaseType::TinyText,
-        TypeName::Text => BaseType::Text,
-        TypeName::MediumText => BaseType::MediumText,
-        TypeName::LongText | TypeName::Json => BaseType::LongText,
-        TypeName::TinyBlob => BaseType::TinyBlob,
-        TypeName::Blob => written.length.map_or(BaseType::Blob, |bytes| by_capacity(bytes, BLOBS)),
-        TypeName::MediumBlob => BaseType::MediumBlob,
-        TypeName::LongBlob => BaseType::LongBlob,
-        TypeName::Enum => BaseType::Enum,
-        TypeName::Set => BaseType::Set,
-        TypeName::Date => BaseType::Date,
-        TypeName::Time => BaseType::Time,
-        TypeName::DateTime => BaseType::DateTime,
-        TypeName::Timestamp => BaseType::Timestamp,
-        TypeName::Year => BaseType::Year,
-        TypeName::Uuid => BaseType::Uuid,
-        TypeName::Inet4 => BaseType::Inet4,
-        TypeName::Inet6 => BaseType::Inet6,
-        TypeName::Vector => BaseType::Vector,
-        TypeName::XmlType => BaseType::XmlType,
-        TypeName::Geometry => BaseType::Geometry,
-        TypeName::Point => BaseType::Point,
-        TypeName::LineString => BaseType::LineString,
-        TypeName::Polygon => BaseType::Polygon,
-        TypeName::MultiPoint => BaseType::MultiPoint,
-        TypeName::MultiLineString => BaseType::MultiLineString,
-        TypeName::MultiPolygon => BaseType::MultiPolygon,
-        TypeName::GeometryCollection => BaseType::GeometryCollection,
-        TypeName::Other(name) => BaseType::Other(name.clone()),
+        BaseType::Blob => written.length.map_or(BaseType::Blob, |bytes| by_capacity(bytes, BLOBS)),
+        other => other.clone(),
     }
 }
 
@@ -105,7 +68,7 @@ pub(super) fn data_type(
     if resolved.base.has_charset() {
         let (mut charset, mut collation) =
             charset::resolve(written.charset.as_deref(), written.collation.as_deref(), inherited, settings);
-        if written.name == TypeName::Json && written.charset.is_none() && written.collation.is_none() {
+        if written.name == BaseType::Json && written.charset.is_none() && written.collation.is_none() {
             (charset, collation) = (Some("utf8mb4".to_owned()), Some("utf8mb4_bin".to_owned()));
         }
         if written.binary && written.collation.is_none() {
@@ -139,7 +102,7 @@ pub(super) fn data_type(
 fn lengths(written: &DataType, resolved: &ColumnType) -> (Option<u64>, Option<u32>) {
     let width = |signed: u64, unsigned: u64| Some(if resolved.unsigned { unsigned } else { signed });
     let length = match resolved.base {
-        _ if written.name == TypeName::Bool => Some(1),
+        _ if written.name == BaseType::Bool => Some(1),
         BaseType::TinyInt => written.length.or(width(4, 3)),
         BaseType::SmallInt => written.length.or(width(6, 5)),
         BaseType::MediumInt => written.length.or(width(9, 8)),

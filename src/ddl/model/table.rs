@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::column::{Column, ColumnId};
 use super::{Columns, Settings};
-use crate::ddl::ast::{IndexType, PartitionMethod, ReferentialAction, TableOption};
+use crate::ddl::ast::{IndexType, KeyType, PartitionMethod, ReferentialAction, TableOption};
 
 /// A key's identity: it survives renames, and changes when a key is dropped and added again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(pub u32);
 
 /// A check.
@@ -23,23 +23,6 @@ pub struct Check {
     pub column: Option<ColumnId>,
 }
 
-/// The kinds of key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum KeyKind {
-    /// PRIMARY KEY
-    Primary,
-    /// UNIQUE
-    Unique,
-    /// INDEX
-    Index,
-    /// FULLTEXT
-    Fulltext,
-    /// SPATIAL
-    Spatial,
-    /// VECTOR
-    Vector,
-}
-
 /// One column of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KeyPart {
@@ -52,14 +35,14 @@ pub struct KeyPart {
 }
 
 /// A key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Key {
     /// Its identity.
     pub id: KeyId,
     /// Its name; `PRIMARY` for the primary key.
     pub name: String,
     /// Which kind.
-    pub kind: KeyKind,
+    pub kind: KeyType,
     /// Its columns.
     pub parts: Vec<KeyPart>,
     /// USING, where it was written.
@@ -83,6 +66,13 @@ pub struct Key {
     pub options: BTreeMap<String, String>,
 }
 
+impl Key {
+    /// Whether the column is one of its parts.
+    pub(crate) fn has_column(&self, id: ColumnId) -> bool {
+        self.parts.iter().any(|part| part.column == id)
+    }
+}
+
 /// A foreign key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForeignKey {
@@ -100,6 +90,14 @@ pub struct ForeignKey {
     pub on_delete: ReferentialAction,
     /// ON UPDATE; RESTRICT where nothing was written.
     pub on_update: ReferentialAction,
+}
+
+impl ForeignKey {
+    /// Whether a change of the parent changes rows of the child.
+    pub(crate) fn cascades(&self) -> bool {
+        use ReferentialAction::{Cascade, SetDefault, SetNull};
+        [self.on_delete, self.on_update].iter().any(|action| matches!(action, Cascade | SetNull | SetDefault))
+    }
 }
 
 /// A period.
@@ -125,7 +123,7 @@ pub struct Versioning {
 }
 
 /// One partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partition {
     /// Its name; `p0`, `p1`, .. where the server named it.
     pub name: String,
@@ -177,9 +175,10 @@ pub struct TableOptions {
 
 /// Whether InnoDB keeps a hidden column FTS_DOC_ID, which a FULLTEXT key brings and leaves behind when it goes. No
 /// definition shows it; columns of such a table are never added, dropped or moved instantly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HiddenDocId {
     /// The table's history is unknown.
+    #[default]
     Unknown,
     /// A FULLTEXT key stands, or was dropped by a statement that was followed.
     There,
@@ -188,7 +187,7 @@ pub enum HiddenDocId {
 }
 
 /// A table.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     /// Its database; `None` where none was named and no USE stands before it.
     pub database: Option<String>,
@@ -253,7 +252,7 @@ impl Table {
 
     /// The primary key that was declared.
     pub fn primary_key(&self) -> Option<&Key> {
-        self.keys.iter().find(|key| key.kind == KeyKind::Primary)
+        self.keys.iter().find(|key| key.kind == KeyType::Primary)
     }
 
     /// What InnoDB clusters by: the primary key, else the first unique key whose columns are all NOT NULL and whole;
@@ -261,7 +260,7 @@ impl Table {
     pub(crate) fn clustered_key(&self) -> Option<&Key> {
         self.primary_key().or_else(|| {
             self.keys.iter().find(|key| {
-                key.kind == KeyKind::Unique
+                key.kind == KeyType::Unique
                     && !key.long_hash
                     && key.parts.iter().all(|part| {
                         part.prefix.is_none() && self.column_by_id(part.column).is_some_and(|column| !column.nullable)
@@ -270,11 +269,16 @@ impl Table {
         })
     }
 
+    /// Whether this is the [`Self::clustered_key`].
+    pub(crate) fn is_clustered_by(&self, key: &Key) -> bool {
+        self.clustered_key().is_some_and(|clustered| clustered.id == key.id)
+    }
+
     /// Unique keys over whole columns, all of them among `columns`: rows that agree in `columns` would agree in such a
     /// key, so it already forbids them. Rows with a NULL among `columns` never agree.
     pub(crate) fn unique_keys_within(&self, columns: &[ColumnId]) -> impl Iterator<Item = &Key> {
         self.keys.iter().filter(|key| {
-            matches!(key.kind, KeyKind::Primary | KeyKind::Unique)
+            key.kind.is_unique()
                 && key.without_overlaps.is_none()
                 && key.parts.iter().all(|part| part.prefix.is_none() && columns.contains(&part.column))
         })
@@ -310,7 +314,7 @@ impl Table {
     pub(super) fn needs_doc_id(&self) -> bool {
         self.is_innodb()
             && self.column("FTS_DOC_ID").is_none()
-            && self.keys.iter().any(|key| key.kind == KeyKind::Fulltext)
+            && self.keys.iter().any(|key| key.kind == KeyType::Fulltext)
     }
 
     /// Whether two tables differ in nothing but their names.

@@ -2,148 +2,10 @@
 
 use std::fmt;
 
-/// The type that is stored. Synonyms are resolved: BOOL is TINYINT(1), JSON is LONGTEXT with a check, `TEXT(70000)`
-/// is MEDIUMTEXT, NATIONAL VARCHAR is VARCHAR with a character set.
-#[allow(missing_docs)]
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum BaseType {
-    TinyInt,
-    SmallInt,
-    MediumInt,
-    Int,
-    BigInt,
-    Decimal,
-    Float,
-    Double,
-    Bit,
-    Char,
-    VarChar,
-    Binary,
-    VarBinary,
-    TinyText,
-    Text,
-    MediumText,
-    LongText,
-    TinyBlob,
-    Blob,
-    MediumBlob,
-    LongBlob,
-    Enum,
-    Set,
-    Date,
-    Time,
-    DateTime,
-    Timestamp,
-    Year,
-    Uuid,
-    Inet4,
-    Inet6,
-    Vector,
-    XmlType,
-    Geometry,
-    Point,
-    LineString,
-    Polygon,
-    MultiPoint,
-    MultiLineString,
-    MultiPolygon,
-    GeometryCollection,
-    /// A type that is not known here.
-    Other(String),
-}
-
-impl BaseType {
-    /// TINYINT to BIGINT.
-    pub(crate) const fn is_integer(&self) -> bool {
-        matches!(self, Self::TinyInt | Self::SmallInt | Self::MediumInt | Self::Int | Self::BigInt)
-    }
-
-    /// Any number, YEAR and BIT left out.
-    pub(crate) const fn is_numeric(&self) -> bool {
-        self.is_integer() || matches!(self, Self::Decimal | Self::Float | Self::Double)
-    }
-
-    /// TINYTEXT to LONGTEXT.
-    pub(crate) const fn is_text(&self) -> bool {
-        matches!(self, Self::TinyText | Self::Text | Self::MediumText | Self::LongText)
-    }
-
-    /// TINYBLOB to LONGBLOB.
-    pub(crate) const fn is_blob(&self) -> bool {
-        matches!(self, Self::TinyBlob | Self::Blob | Self::MediumBlob | Self::LongBlob)
-    }
-
-    /// Whether values have a character set: CHAR, VARCHAR, the TEXTs, ENUM and SET.
-    pub(crate) const fn has_charset(&self) -> bool {
-        self.is_text() || matches!(self, Self::Char | Self::VarChar | Self::Enum | Self::Set)
-    }
-
-    /// GEOMETRY and its kinds.
-    pub(crate) const fn is_geometry(&self) -> bool {
-        matches!(
-            self,
-            Self::Geometry
-                | Self::Point
-                | Self::LineString
-                | Self::Polygon
-                | Self::MultiPoint
-                | Self::MultiLineString
-                | Self::MultiPolygon
-                | Self::GeometryCollection
-        )
-    }
-
-    /// In lower case, as `information_schema.COLUMNS.DATA_TYPE` has it.
-    pub fn name(&self) -> &str {
-        match self {
-            Self::TinyInt => "tinyint",
-            Self::SmallInt => "smallint",
-            Self::MediumInt => "mediumint",
-            Self::Int => "int",
-            Self::BigInt => "bigint",
-            Self::Decimal => "decimal",
-            Self::Float => "float",
-            Self::Double => "double",
-            Self::Bit => "bit",
-            Self::Char => "char",
-            Self::VarChar => "varchar",
-            Self::Binary => "binary",
-            Self::VarBinary => "varbinary",
-            Self::TinyText => "tinytext",
-            Self::Text => "text",
-            Self::MediumText => "mediumtext",
-            Self::LongText => "longtext",
-            Self::TinyBlob => "tinyblob",
-            Self::Blob => "blob",
-            Self::MediumBlob => "mediumblob",
-            Self::LongBlob => "longblob",
-            Self::Enum => "enum",
-            Self::Set => "set",
-            Self::Date => "date",
-            Self::Time => "time",
-            Self::DateTime => "datetime",
-            Self::Timestamp => "timestamp",
-            Self::Year => "year",
-            Self::Uuid => "uuid",
-            Self::Inet4 => "inet4",
-            Self::Inet6 => "inet6",
-            Self::Vector => "vector",
-            Self::XmlType => "xmltype",
-            Self::Geometry => "geometry",
-            Self::Point => "point",
-            Self::LineString => "linestring",
-            Self::Polygon => "polygon",
-            Self::MultiPoint => "multipoint",
-            Self::MultiLineString => "multilinestring",
-            Self::MultiPolygon => "multipolygon",
-            Self::GeometryCollection => "geometrycollection",
-            Self::Other(name) => name,
-        }
-    }
-}
+use crate::ddl::ast::BaseType;
 
 /// A resolved column type.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ColumnType {
     /// Which type.
     pub base: BaseType,
@@ -173,18 +35,25 @@ pub struct ColumnType {
 
 impl ColumnType {
     /// A type without any of its attributes.
-    pub(super) const fn bare(base: BaseType) -> Self {
-        Self {
-            base,
-            length: None,
-            decimals: None,
-            unsigned: false,
-            zerofill: false,
-            charset: None,
-            collation: None,
-            members: Vec::new(),
-            srid: None,
-            old_format: false,
+    pub(super) fn bare(base: BaseType) -> Self {
+        Self { base, ..Self::default() }
+    }
+
+    /// The least and the greatest value of an integer type.
+    pub(crate) const fn integer_range(&self) -> (i128, i128) {
+        let bits = 8 * self.base.integer_bytes();
+        if self.unsigned { (0, (1 << bits) - 1) } else { (-(1 << (bits - 1)), (1 << (bits - 1)) - 1) }
+    }
+
+    /// Bytes that one value of an ENUM or SET takes.
+    pub(crate) fn member_bytes(&self) -> usize {
+        match (&self.base, self.members.len()) {
+            (BaseType::Enum, 0..=255) => 1,
+            (BaseType::Enum, _) => 2,
+            (_, count) => match count.div_ceil(8) {
+                bytes @ 0..=4 => bytes.max(1),
+                _ => 8,
+            },
         }
     }
 }

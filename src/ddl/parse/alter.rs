@@ -203,13 +203,9 @@ impl Cursor<'_> {
                 if !self.eat_charset() {
                     return None;
                 }
-                self.eat_equal();
-                let charset = self.name_or_string()?.to_ascii_lowercase();
-                let mut collation = None;
-                if self.eat("COLLATE") {
-                    self.eat_equal();
-                    collation = Some(self.name_or_string()?.to_ascii_lowercase());
-                }
+                let charset = self.assigned_name()?.to_ascii_lowercase();
+                let collation =
+                    if self.eat("COLLATE") { Some(self.assigned_name()?.to_ascii_lowercase()) } else { None };
                 Operation::ConvertCharset { charset, collation }
             }
             () if self.is("FORCE") && !self.punct_at(1, b'=') => {
@@ -220,14 +216,8 @@ impl Cursor<'_> {
             () if self.eat_all(&["ENABLE", "KEYS"]) => Operation::Keys(true),
             () if self.eat_all(&["DISABLE", "KEYS"]) => Operation::Keys(false),
             () if self.eat_all(&["ORDER", "BY"]) => Operation::OrderBy(self.order_by()?),
-            () if self.eat("ALGORITHM") => {
-                self.eat_equal();
-                Operation::Algorithm(self.name_or_string()?.to_ascii_uppercase())
-            }
-            () if self.eat("LOCK") => {
-                self.eat_equal();
-                Operation::Lock(self.name_or_string()?.to_ascii_uppercase())
-            }
+            () if self.eat("ALGORITHM") => Operation::Algorithm(self.assigned_name()?.to_ascii_uppercase()),
+            () if self.eat("LOCK") => Operation::Lock(self.assigned_name()?.to_ascii_uppercase()),
             () => return self.table_options(clauses),
         };
         clauses.push(Clause { span: self.span_from(mark), operation });
@@ -248,7 +238,7 @@ impl Cursor<'_> {
             clauses.push(Clause { span: self.span_from(mark), operation: Operation::AddSystemVersioning });
             return Some(());
         }
-        let period = self.is("PERIOD") && ["FOR", "IF"].iter().any(|word| self.word(1).eq_ignore_ascii_case(word));
+        let period = self.is("PERIOD") && self.is_any_at(1, &["FOR", "IF"]);
         if self.is_element() || period {
             let operation = element_operation(self.element()?);
             clauses.push(Clause { span: self.span_from(mark), operation });

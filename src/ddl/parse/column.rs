@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use crate::ddl::ast::{
-    CheckDef, ColumnDef, ColumnKey, ColumnPosition, DataType, Generated, GeneratedKind, TableOption, TypeName,
+    BaseType, CheckDef, ColumnDef, ColumnKey, ColumnPosition, DataType, Generated, GeneratedKind, TableOption,
 };
 use crate::sql::{Span, TokenKind};
 
@@ -12,26 +12,14 @@ impl Cursor<'_> {
         let mark = self.mark();
         let name = self.field()?;
         let data_type = if self.is_generated() { untyped(self.offset()) } else { self.data_type()? };
-        let serial = data_type.name == TypeName::Serial;
+        let serial = data_type.name == BaseType::Serial;
         let mut column = ColumnDef {
-            span: Span::default(),
             name,
             data_type,
             nullable: serial.then_some(false),
-            default: None,
-            on_update: None,
             auto_increment: serial,
             key: serial.then_some(ColumnKey::Unique),
-            comment: None,
-            generated: None,
-            invisible: false,
-            check: None,
-            references: None,
-            system_versioning: None,
-            row_start: false,
-            row_end: false,
-            compressed: None,
-            options: Vec::new(),
+            ..ColumnDef::default()
         };
         while !self.at_clause_end() && !self.is_any(&["FIRST", "AFTER", "PARTITION", "REMOVE"]) {
             self.attribute(&mut column)?;
@@ -64,12 +52,9 @@ impl Cursor<'_> {
         } else if self.eat_all(&["ON", "UPDATE"]) {
             column.on_update = Some(self.now()?);
         } else if self.eat("COLLATE") {
-            self.eat_equal();
-            column.data_type.collation = Some(self.name_or_string()?.to_ascii_lowercase());
-        } else if self.is_charset() {
-            self.eat_charset();
-            self.eat_equal();
-            column.data_type.charset = Some(self.name_or_string()?.to_ascii_lowercase());
+            column.data_type.collation = Some(self.assigned_name()?.to_ascii_lowercase());
+        } else if self.eat_charset() {
+            column.data_type.charset = Some(self.assigned_name()?.to_ascii_lowercase());
         } else if self.eat("INVISIBLE") {
             column.invisible = true;
         } else if self.is_any(&["CHECK", "CONSTRAINT", "REFERENCES"]) {
@@ -84,8 +69,7 @@ impl Cursor<'_> {
             column.system_versioning = Some(true);
         } else if self.eat_all(&["WITHOUT", "SYSTEM", "VERSIONING"]) {
             column.system_versioning = Some(false);
-        } else if self.is("COMPRESSED") {
-            self.bump();
+        } else if self.eat("COMPRESSED") {
             let method = if self.eat_equal() { Some(self.name_or_string()?.to_ascii_lowercase()) } else { None };
             column.compressed = Some(method);
         } else if self.eat_all(&["SERIAL", "DEFAULT", "VALUE"]) {
@@ -175,5 +159,5 @@ impl Cursor<'_> {
 
 /// The type of a column that has none written: a row start or end in some dumps.
 fn untyped(at: u32) -> DataType {
-    DataType::bare(TypeName::Other(String::new()), Span::new(at, at))
+    DataType { name: BaseType::Other(String::new()), span: Span::new(at, at), ..DataType::default() }
 }

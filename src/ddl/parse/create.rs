@@ -22,34 +22,17 @@ impl Cursor<'_> {
     pub(super) fn create_table(&mut self, head: CreateHead) -> Option<CreateTable> {
         let if_not_exists = self.if_not_exists();
         let table = self.object_name()?;
-        let mut create = CreateTable {
-            table,
-            or_replace: head.or_replace,
-            temporary: head.temporary,
-            if_not_exists,
-            columns: Vec::new(),
-            keys: Vec::new(),
-            foreign_keys: Vec::new(),
-            checks: Vec::new(),
-            periods: Vec::new(),
-            system_versioning: false,
-            options: Vec::new(),
-            partition_by: None,
-            source: None,
-            unknown: Vec::new(),
-        };
-        if self.like(&mut create) {
-            return Some(create);
+        let CreateHead { or_replace, temporary } = head;
+        let mut create = CreateTable { table, or_replace, temporary, if_not_exists, ..CreateTable::default() };
+        if !self.like(&mut create) {
+            if self.is_punct(b'(') && !self.is_query_in_parens() {
+                self.bump();
+                self.table_elements(&mut create);
+            }
+            self.table_tail(&mut create);
         }
-        if self.is_punct(b'(') && !self.is_query_in_parens() {
-            self.bump();
-            self.table_elements(&mut create);
-        }
-        self.table_tail(&mut create);
         if !self.at_end() {
-            let mark = self.mark();
-            self.skip_all();
-            create.unknown.push(self.span_from(mark));
+            create.unknown.push(self.rest());
         }
         Some(create)
     }
@@ -62,11 +45,6 @@ impl Cursor<'_> {
             && (!parens || self.eat_punct(b')'))
         {
             create.source = Some(CreateSource::Like(table));
-            if !self.at_end() {
-                let mark = self.mark();
-                self.skip_all();
-                create.unknown.push(self.span_from(mark));
-            }
             return true;
         }
         self.reset(mark);
@@ -130,16 +108,13 @@ impl Cursor<'_> {
             create.partition_by = self.partition_by();
             if create.partition_by.is_none() {
                 self.reset(mark);
-                self.skip_all();
-                create.unknown.push(self.span_from(mark));
+                create.unknown.push(self.rest());
             }
         }
         self.eat_any(&["IGNORE", "REPLACE"]);
         let written_as = self.eat("AS");
         if self.is_any(QUERY) || self.is_query_in_parens() || written_as && self.is_punct(b'(') {
-            let mark = self.mark();
-            self.skip_all();
-            create.source = Some(CreateSource::Query(self.span_from(mark)));
+            create.source = Some(CreateSource::Query(self.rest()));
         }
     }
 
@@ -178,16 +153,13 @@ impl Cursor<'_> {
             }
             self.reset(here);
             if self.eat("ALGORITHM") {
-                self.eat_equal();
-                algorithm = self.name_or_string().map(|value| value.to_ascii_uppercase());
+                algorithm = self.assigned_name().map(|value| value.to_ascii_uppercase());
             } else if self.eat("LOCK") {
-                self.eat_equal();
-                lock = self.name_or_string().map(|value| value.to_ascii_uppercase());
+                lock = self.assigned_name().map(|value| value.to_ascii_uppercase());
             } else if let Some(found) = self.lock_wait() {
                 wait = Some(found);
             } else {
-                self.skip_all();
-                unknown.push(self.span_from(here));
+                unknown.push(self.rest());
             }
         }
         let append = Append { at: self.offset(), comma: false };
@@ -203,12 +175,9 @@ impl Cursor<'_> {
         let mut wait = None;
         let mut unknown = Vec::new();
         while !self.at_end() {
-            let mark = self.mark();
-            if let Some(found) = self.lock_wait() {
-                wait = Some(found);
-            } else {
-                self.skip_all();
-                unknown.push(self.span_from(mark));
+            match self.lock_wait() {
+                Some(found) => wait = Some(found),
+                None => unknown.push(self.rest()),
             }
         }
         Some(DropIndex { table, if_exists, name, wait, unknown })
@@ -220,9 +189,7 @@ impl Cursor<'_> {
         let view = self.object_name()?;
         let columns = if self.is_punct(b'(') { self.list_in_parens(Self::ident)? } else { Vec::new() };
         self.expect("AS")?;
-        let mark = self.mark();
-        self.skip_all();
-        Some(CreateView { view, or_replace: head.or_replace, if_not_exists, columns, query: self.span_from(mark) })
+        Some(CreateView { view, or_replace: head.or_replace, if_not_exists, columns, query: self.rest() })
     }
 
     /// From what follows SEQUENCE on.

@@ -82,7 +82,12 @@ impl<'a> Cursor<'a> {
 
     /// Whether the next token is one of these keywords.
     pub(super) fn is_any(&self, words: &[&str]) -> bool {
-        self.peek(0).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
+        self.is_any_at(0, words)
+    }
+
+    /// The same of the token `ahead` of the next one.
+    pub(super) fn is_any_at(&self, ahead: usize, words: &[&str]) -> bool {
+        self.peek(ahead).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
     }
 
     /// Whether the next tokens are these keywords.
@@ -223,6 +228,12 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// The same after an `=`, which may be left out.
+    pub(super) fn assigned_name(&mut self) -> Option<String> {
+        self.eat_equal();
+        self.name_or_string()
+    }
+
     /// An unsigned whole number, also in hexadecimal.
     pub(super) fn number(&mut self) -> Option<u64> {
         let token = self.peek(0).filter(|token| token.kind == TokenKind::Number)?;
@@ -290,6 +301,13 @@ impl<'a> Cursor<'a> {
     /// Reads everything that is left.
     pub(super) fn skip_all(&mut self) {
         self.at = self.tokens.len();
+    }
+
+    /// Reads everything that is left, and says where it stands.
+    pub(super) fn rest(&mut self) -> Span {
+        let mark = self.mark();
+        self.skip_all();
+        self.span_from(mark)
     }
 
     /// WAIT n, NOWAIT.

@@ -246,16 +246,8 @@ impl Cursor<'_> {
         self.attributes();
         let create = CreateHead { or_replace: true, temporary: false };
         match () {
-            () if self.eat("VIEW") => {
-                let view = self.view(create);
-                self.read(Kind::AlterView, view, |view| (vec![view.view.clone()], Body::View(Box::new(view))))
-            }
-            () if self.eat("SEQUENCE") => {
-                let sequence = self.sequence(CreateHead::default());
-                self.read(Kind::AlterSequence, sequence, |sequence| {
-                    (vec![sequence.sequence.clone()], Body::Sequence(Box::new(sequence)))
-                })
-            }
+            () if self.eat("VIEW") => self.view_statement(Kind::AlterView, create),
+            () if self.eat("SEQUENCE") => self.sequence_statement(Kind::AlterSequence, CreateHead::default()),
             () if self.eat_any(&["DATABASE", "SCHEMA"]) => {
                 let database = self.database(CreateHead::default(), true);
                 self.read(Kind::AlterDatabase, database, |database| (Vec::new(), Body::Database(database)))
@@ -325,16 +317,8 @@ impl Cursor<'_> {
                     (vec![index.table.clone()], Body::CreateIndex(Box::new(index)))
                 })
             }
-            () if self.eat("VIEW") => {
-                let view = self.view(create);
-                self.read(Kind::CreateView, view, |view| (vec![view.view.clone()], Body::View(Box::new(view))))
-            }
-            () if self.eat("SEQUENCE") => {
-                let sequence = self.sequence(create);
-                self.read(Kind::CreateSequence, sequence, |sequence| {
-                    (vec![sequence.sequence.clone()], Body::Sequence(Box::new(sequence)))
-                })
-            }
+            () if self.eat("VIEW") => self.view_statement(Kind::CreateView, create),
+            () if self.eat("SEQUENCE") => self.sequence_statement(Kind::CreateSequence, create),
             () if self.eat_any(&["DATABASE", "SCHEMA"]) => {
                 let database = self.database(create, false);
                 self.read(Kind::CreateDatabase, database, |database| (Vec::new(), Body::Database(database)))
@@ -353,6 +337,16 @@ impl Cursor<'_> {
             () if self.eat("CATALOG") => self.named(Kind::CreateCatalog),
             () => (Kind::Unknown, Vec::new(), Body::Opaque),
         }
+    }
+
+    fn view_statement(&mut self, kind: Kind, head: CreateHead) -> Read {
+        let view = self.view(head);
+        self.read(kind, view, |view| (vec![view.view.clone()], Body::View(Box::new(view))))
+    }
+
+    fn sequence_statement(&mut self, kind: Kind, head: CreateHead) -> Read {
+        let sequence = self.sequence(head);
+        self.read(kind, sequence, |sequence| (vec![sequence.sequence.clone()], Body::Sequence(Box::new(sequence))))
     }
 
     /// A trigger's name, and its table.

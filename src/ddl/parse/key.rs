@@ -25,12 +25,8 @@ impl Cursor<'_> {
     /// Whether a key, a constraint or a period begins here, and no column.
     pub(super) fn is_element(&self) -> bool {
         self.is_any(&["INDEX", "KEY", "UNIQUE", "PRIMARY", "FULLTEXT", "SPATIAL", "FOREIGN", "CONSTRAINT", "CHECK"])
-            || self.is("VECTOR") && (self.dialect.version >= VECTOR_IS_RESERVED || self.index_follows())
+            || self.is("VECTOR") && (self.dialect.version >= VECTOR_IS_RESERVED || self.is_any_at(1, INDEX))
             || self.are(&["PERIOD", "FOR"])
-    }
-
-    fn index_follows(&self) -> bool {
-        INDEX.iter().any(|word| self.word(1).eq_ignore_ascii_case(word))
     }
 
     pub(super) fn element(&mut self) -> Option<Element> {
@@ -61,7 +57,7 @@ impl Cursor<'_> {
         if self.eat_all(&["FOREIGN", "KEY"]) {
             let if_not_exists = self.if_not_exists() || if_not_exists;
             let index_name = if self.is_punct(b'(') { None } else { Some(self.ident()?) };
-            let columns = self.key_parts()?.into_iter().map(|part| part.column).collect();
+            let columns = self.foreign_columns()?;
             let references = self.references()?;
             let span = self.span_from(mark);
             let key = ForeignKeyDef { span, constraint, index_name, if_not_exists, columns, references };
@@ -91,15 +87,9 @@ impl Cursor<'_> {
             return Some(KeyType::Primary);
         }
         if self.eat_any(INDEX) {
-            return Some(KeyType::Plain);
+            return Some(KeyType::Index);
         }
-        let key_type = match () {
-            () if self.eat("UNIQUE") => KeyType::Unique,
-            () if self.eat("FULLTEXT") => KeyType::Fulltext,
-            () if self.eat("SPATIAL") => KeyType::Spatial,
-            () if self.eat("VECTOR") => KeyType::Vector,
-            () => return None,
-        };
+        let key_type = Some(self.index_key_type()).filter(|key_type| *key_type != KeyType::Index)?;
         self.eat_any(INDEX);
         Some(key_type)
     }
@@ -109,7 +99,8 @@ impl Cursor<'_> {
         let if_not_exists = self.if_not_exists();
         let mut name = None;
         // A key may be called `using` or `type` too; what follows decides.
-        let using = self.is_any(&["USING", "TYPE"]) && !self.punct_at(1, b'(') && !self.is_using_after_name();
+        let using =
+            self.is_any(&["USING", "TYPE"]) && !self.punct_at(1, b'(') && !self.is_any_at(1, &["USING", "TYPE"]);
         if !self.is_punct(b'(') && !using {
             name = Some(self.ident()?);
         }
@@ -123,10 +114,6 @@ impl Cursor<'_> {
         Some(KeyDef { span, key_type, constraint: None, name, if_not_exists, parts, without_overlaps, options })
     }
 
-    fn is_using_after_name(&self) -> bool {
-        ["USING", "TYPE"].iter().any(|word| self.word(1).eq_ignore_ascii_case(word))
-    }
-
     pub(super) fn index_type(&mut self) -> Option<IndexType> {
         match () {
             () if self.eat("BTREE") => Some(IndexType::Btree),
@@ -136,8 +123,9 @@ impl Cursor<'_> {
         }
     }
 
-    pub(super) fn key_parts(&mut self) -> Option<Vec<KeyPart>> {
-        self.list_in_parens(Self::key_part)
+    /// The columns of a foreign key. Prefixes and orders are read and mean nothing.
+    fn foreign_columns(&mut self) -> Option<Vec<Ident>> {
+        self.list_in_parens(|cursor| Some(cursor.key_part()?.column))
     }
 
     fn key_part(&mut self) -> Option<KeyPart> {
@@ -215,10 +203,7 @@ impl Cursor<'_> {
         let mark = self.mark();
         self.expect("REFERENCES")?;
         let table = self.object_name()?;
-        let mut columns = Vec::new();
-        if self.is_punct(b'(') {
-            columns = self.key_parts()?.into_iter().map(|part| part.column).collect();
-        }
+        let columns = if self.is_punct(b'(') { self.foreign_columns()? } else { Vec::new() };
         let (mut on_delete, mut on_update) = (None, None);
         loop {
             if self.eat("MATCH") {
@@ -246,14 +231,14 @@ impl Cursor<'_> {
         }
     }
 
-    /// What makes a key of CREATE INDEX, from `[IF NOT EXISTS] name [USING x] ON table` on: see `create.rs`.
+    /// UNIQUE, FULLTEXT, SPATIAL or VECTOR; without one of them the key is a plain one.
     pub(super) fn index_key_type(&mut self) -> KeyType {
         match () {
             () if self.eat("UNIQUE") => KeyType::Unique,
             () if self.eat("FULLTEXT") => KeyType::Fulltext,
             () if self.eat("SPATIAL") => KeyType::Spatial,
             () if self.eat("VECTOR") => KeyType::Vector,
-            () => KeyType::Plain,
+            () => KeyType::Index,
         }
     }
 }

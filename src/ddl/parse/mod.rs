@@ -38,14 +38,10 @@ impl Cursor<'_> {
             let mark = self.mark();
             self.bump();
             self.bump();
-            let Some(assignments) = self.list(|cursor| cursor.assignment(&["FOR"])) else {
+            let Some(assignments) = self.list(|cursor| cursor.assignment(&["FOR"])).filter(|_| self.eat("FOR")) else {
                 self.reset(mark);
                 break;
             };
-            if !self.eat("FOR") {
-                self.reset(mark);
-                break;
-            }
             all.extend(assignments);
         }
         all

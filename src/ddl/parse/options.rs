@@ -41,15 +41,10 @@ impl Cursor<'_> {
     /// One table option, if one begins here.
     pub(super) fn table_option(&mut self) -> Option<TableOption> {
         let mark = self.mark();
-        let option = self.option_at(mark);
-        if option.is_none() {
+        let Some((name, value)) = self.option_name_and_value() else {
             self.reset(mark);
-        }
-        option
-    }
-
-    fn option_at(&mut self, mark: usize) -> Option<TableOption> {
-        let (name, value) = self.option_name_and_value()?;
+            return None;
+        };
         let value = if FREE.contains(&name.as_str()) { value } else { value.to_ascii_lowercase() };
         Some(TableOption { span: self.span_from(mark), name, value })
     }
@@ -63,10 +58,8 @@ impl Cursor<'_> {
                 return None;
             }
         }
-        if self.is_charset() {
-            self.eat_charset();
-            self.eat_equal();
-            return named("charset", self.name_or_string());
+        if self.eat_charset() {
+            return named("charset", self.assigned_name());
         }
         for (word, name) in [("DATA", "data_directory"), ("INDEX", "index_directory")] {
             if self.eat_all(&[word, "DIRECTORY"]) {
@@ -81,8 +74,7 @@ impl Cursor<'_> {
         }
         if self.eat("STORAGE") {
             if self.eat("ENGINE") {
-                self.eat_equal();
-                return named("engine", self.name_or_string());
+                return named("engine", self.assigned_name());
             }
             return named("storage", self.option_value());
         }

@@ -33,9 +33,7 @@ impl Cursor<'_> {
 
     /// `(PARTITION ..`, where the word may be left out, and not the parentheses of a call.
     fn partition_list_follows(&self) -> bool {
-        let values = ["VALUES", "HISTORY", "CURRENT"];
-        self.word(1).eq_ignore_ascii_case("PARTITION")
-            || values.iter().any(|word| self.word(2).eq_ignore_ascii_case(word))
+        self.is_any_at(1, &["PARTITION"]) || self.is_any_at(2, &["VALUES", "HISTORY", "CURRENT"])
     }
 
     fn partition_method(&mut self) -> Option<PartitionMethod> {
@@ -103,20 +101,14 @@ impl Cursor<'_> {
         self.eat("PARTITION");
         let name = self.ident()?;
         let values = self.partition_values()?;
-        let mut options = Vec::new();
-        while let Some(option) = self.table_option() {
-            options.push(option);
-        }
+        let options = std::iter::from_fn(|| self.table_option()).collect();
         let mut subpartitions = Vec::new();
         if self.is_punct(b'(') {
             subpartitions = self.list_in_parens(|cursor| {
                 let mark = cursor.mark();
                 cursor.expect("SUBPARTITION")?;
                 let name = Ident { span: cursor.peek(0)?.span, value: cursor.name_or_string()? };
-                let mut options = Vec::new();
-                while let Some(option) = cursor.table_option() {
-                    options.push(option);
-                }
+                let options = std::iter::from_fn(|| cursor.table_option()).collect();
                 Some(SubpartitionDef { span: cursor.span_from(mark), name, options })
             })?;
         }

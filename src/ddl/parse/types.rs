@@ -1,72 +1,72 @@
 //! Data types.
 
 use super::cursor::Cursor;
-use crate::ddl::ast::{DataType, Ident, TypeName};
-use crate::sql::{Span, TokenKind};
+use crate::ddl::ast::{BaseType, DataType, Ident};
+use crate::sql::TokenKind;
 
 /// Types that are one word.
-const NAMES: &[(&str, TypeName)] = &[
-    ("BIGINT", TypeName::BigInt),
-    ("BINARY", TypeName::Binary),
-    ("BIT", TypeName::Bit),
-    ("BLOB", TypeName::Blob),
-    ("BOOL", TypeName::Bool),
-    ("BOOLEAN", TypeName::Bool),
-    ("CLOB", TypeName::LongText),
-    ("DATE", TypeName::Date),
-    ("DATETIME", TypeName::DateTime),
-    ("DEC", TypeName::Decimal),
-    ("DECIMAL", TypeName::Decimal),
-    ("DOUBLE", TypeName::Double),
-    ("ENUM", TypeName::Enum),
-    ("FIXED", TypeName::Decimal),
-    ("FLOAT", TypeName::Float),
-    ("FLOAT4", TypeName::Float),
-    ("FLOAT8", TypeName::Double),
-    ("GEOMCOLLECTION", TypeName::GeometryCollection),
-    ("GEOMETRY", TypeName::Geometry),
-    ("GEOMETRYCOLLECTION", TypeName::GeometryCollection),
-    ("INET4", TypeName::Inet4),
-    ("INET6", TypeName::Inet6),
-    ("INT", TypeName::Int),
-    ("INT1", TypeName::TinyInt),
-    ("INT2", TypeName::SmallInt),
-    ("INT3", TypeName::MediumInt),
-    ("INT4", TypeName::Int),
-    ("INT8", TypeName::BigInt),
-    ("INTEGER", TypeName::Int),
-    ("JSON", TypeName::Json),
-    ("LINESTRING", TypeName::LineString),
-    ("LONGBLOB", TypeName::LongBlob),
-    ("LONGTEXT", TypeName::LongText),
-    ("MEDIUMBLOB", TypeName::MediumBlob),
-    ("MEDIUMINT", TypeName::MediumInt),
-    ("MEDIUMTEXT", TypeName::MediumText),
-    ("MIDDLEINT", TypeName::MediumInt),
-    ("MULTILINESTRING", TypeName::MultiLineString),
-    ("MULTIPOINT", TypeName::MultiPoint),
-    ("MULTIPOLYGON", TypeName::MultiPolygon),
-    ("NUMBER", TypeName::Decimal),
-    ("NUMERIC", TypeName::Decimal),
-    ("POINT", TypeName::Point),
-    ("POLYGON", TypeName::Polygon),
-    ("RAW", TypeName::VarBinary),
-    ("REAL", TypeName::Double),
-    ("SERIAL", TypeName::Serial),
-    ("SET", TypeName::Set),
-    ("SMALLINT", TypeName::SmallInt),
-    ("TEXT", TypeName::Text),
-    ("TIME", TypeName::Time),
-    ("TIMESTAMP", TypeName::Timestamp),
-    ("TINYBLOB", TypeName::TinyBlob),
-    ("TINYINT", TypeName::TinyInt),
-    ("TINYTEXT", TypeName::TinyText),
-    ("UUID", TypeName::Uuid),
-    ("VARBINARY", TypeName::VarBinary),
-    ("VARCHAR2", TypeName::VarChar),
-    ("VECTOR", TypeName::Vector),
-    ("XMLTYPE", TypeName::XmlType),
-    ("YEAR", TypeName::Year),
+const NAMES: &[(&str, BaseType)] = &[
+    ("BIGINT", BaseType::BigInt),
+    ("BINARY", BaseType::Binary),
+    ("BIT", BaseType::Bit),
+    ("BLOB", BaseType::Blob),
+    ("BOOL", BaseType::Bool),
+    ("BOOLEAN", BaseType::Bool),
+    ("CLOB", BaseType::LongText),
+    ("DATE", BaseType::Date),
+    ("DATETIME", BaseType::DateTime),
+    ("DEC", BaseType::Decimal),
+    ("DECIMAL", BaseType::Decimal),
+    ("DOUBLE", BaseType::Double),
+    ("ENUM", BaseType::Enum),
+    ("FIXED", BaseType::Decimal),
+    ("FLOAT", BaseType::Float),
+    ("FLOAT4", BaseType::Float),
+    ("FLOAT8", BaseType::Double),
+    ("GEOMCOLLECTION", BaseType::GeometryCollection),
+    ("GEOMETRY", BaseType::Geometry),
+    ("GEOMETRYCOLLECTION", BaseType::GeometryCollection),
+    ("INET4", BaseType::Inet4),
+    ("INET6", BaseType::Inet6),
+    ("INT", BaseType::Int),
+    ("INT1", BaseType::TinyInt),
+    ("INT2", BaseType::SmallInt),
+    ("INT3", BaseType::MediumInt),
+    ("INT4", BaseType::Int),
+    ("INT8", BaseType::BigInt),
+    ("INTEGER", BaseType::Int),
+    ("JSON", BaseType::Json),
+    ("LINESTRING", BaseType::LineString),
+    ("LONGBLOB", BaseType::LongBlob),
+    ("LONGTEXT", BaseType::LongText),
+    ("MEDIUMBLOB", BaseType::MediumBlob),
+    ("MEDIUMINT", BaseType::MediumInt),
+    ("MEDIUMTEXT", BaseType::MediumText),
+    ("MIDDLEINT", BaseType::MediumInt),
+    ("MULTILINESTRING", BaseType::MultiLineString),
+    ("MULTIPOINT", BaseType::MultiPoint),
+    ("MULTIPOLYGON", BaseType::MultiPolygon),
+    ("NUMBER", BaseType::Decimal),
+    ("NUMERIC", BaseType::Decimal),
+    ("POINT", BaseType::Point),
+    ("POLYGON", BaseType::Polygon),
+    ("RAW", BaseType::VarBinary),
+    ("REAL", BaseType::Double),
+    ("SERIAL", BaseType::Serial),
+    ("SET", BaseType::Set),
+    ("SMALLINT", BaseType::SmallInt),
+    ("TEXT", BaseType::Text),
+    ("TIME", BaseType::Time),
+    ("TIMESTAMP", BaseType::Timestamp),
+    ("TINYBLOB", BaseType::TinyBlob),
+    ("TINYINT", BaseType::TinyInt),
+    ("TINYTEXT", BaseType::TinyText),
+    ("UUID", BaseType::Uuid),
+    ("VARBINARY", BaseType::VarBinary),
+    ("VARCHAR2", BaseType::VarChar),
+    ("VECTOR", BaseType::Vector),
+    ("XMLTYPE", BaseType::XmlType),
+    ("YEAR", BaseType::Year),
 ];
 
 impl Cursor<'_> {
@@ -80,12 +80,12 @@ impl Cursor<'_> {
             self.bump();
             self.bump();
         }
-        let mut data_type = DataType::bare(TypeName::Int, Span::default());
+        let mut data_type = DataType::default();
         data_type.name = self.type_name(&mut data_type)?;
         if oracle {
             match data_type.name {
-                TypeName::Date => data_type.name = TypeName::DateTime,
-                TypeName::Blob => data_type.name = TypeName::LongBlob,
+                BaseType::Date => data_type.name = BaseType::DateTime,
+                BaseType::Blob => data_type.name = BaseType::LongBlob,
                 _ => {}
             }
         }
@@ -104,7 +104,7 @@ impl Cursor<'_> {
         between.contains("/* mariadb-5.3 */") || between.contains("/*old*/")
     }
 
-    fn type_name(&mut self, data_type: &mut DataType) -> Option<TypeName> {
+    fn type_name(&mut self, data_type: &mut DataType) -> Option<BaseType> {
         // In quotes it is the name of a type all the same.
         let token = self.peek(0).filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted))?;
         let national = self.is_any(&["NATIONAL", "NCHAR", "NVARCHAR"]);
@@ -116,21 +116,21 @@ impl Cursor<'_> {
             if !varying && !self.eat_any(&["CHAR", "CHARACTER"]) {
                 return None;
             }
-            return Some(if varying || self.eat("VARYING") { TypeName::VarChar } else { TypeName::Char });
+            return Some(if varying || self.eat("VARYING") { BaseType::VarChar } else { BaseType::Char });
         }
         if self.eat_any(&["CHAR", "CHARACTER", "NCHAR"]) {
             let varying = self.eat_any(&["VARYING", "VARCHAR", "VARCHARACTER"]);
-            return Some(if varying { TypeName::VarChar } else { TypeName::Char });
+            return Some(if varying { BaseType::VarChar } else { BaseType::Char });
         }
         if self.eat_any(&["VARCHAR", "VARCHARACTER", "NVARCHAR"]) {
-            return Some(TypeName::VarChar);
+            return Some(BaseType::VarChar);
         }
         if self.eat("LONG") {
             let binary = self.eat("VARBINARY");
             if !binary && !self.eat_any(&["VARCHAR", "VARCHARACTER"]) {
                 self.eat_all(&["CHAR", "VARYING"]);
             }
-            return Some(if binary { TypeName::MediumBlob } else { TypeName::MediumText });
+            return Some(if binary { BaseType::MediumBlob } else { BaseType::MediumText });
         }
         self.bump();
         let word = &self.value(token);
@@ -138,13 +138,13 @@ impl Cursor<'_> {
             NAMES.binary_search_by(|(name, _)| name.bytes().cmp(word.bytes().map(|byte| byte.to_ascii_uppercase())));
         let name = match known {
             Ok(index) => NAMES[index].1.clone(),
-            Err(_) => TypeName::Other(word.to_ascii_lowercase()),
+            Err(_) => BaseType::Other(word.to_ascii_lowercase()),
         };
         match name {
-            TypeName::Double => {
+            BaseType::Double => {
                 self.eat("PRECISION");
             }
-            TypeName::Serial => data_type.unsigned = true,
+            BaseType::Serial => data_type.unsigned = true,
             _ => {}
         }
         Some(name)
@@ -155,7 +155,7 @@ impl Cursor<'_> {
             return Some(());
         }
         match data_type.name {
-            TypeName::Enum | TypeName::Set => {
+            BaseType::Enum | BaseType::Set => {
                 data_type.members = self.list_in_parens(|cursor| {
                     let span = cursor.peek(0)?.span;
                     // A character set may precede each.
@@ -173,7 +173,7 @@ impl Cursor<'_> {
                     }
                 })?;
             }
-            TypeName::Other(_) => {
+            BaseType::Other(_) => {
                 self.parens()?;
             }
             _ => {
@@ -213,13 +213,10 @@ impl Cursor<'_> {
                 data_type.unsigned = true;
             } else if self.eat("SIGNED") {
                 data_type.unsigned = false;
-            } else if self.is_charset() {
-                self.eat_charset();
-                self.eat_equal();
-                data_type.charset = Some(self.name_or_string()?.to_ascii_lowercase());
+            } else if self.eat_charset() {
+                data_type.charset = Some(self.assigned_name()?.to_ascii_lowercase());
             } else if self.eat("COLLATE") {
-                self.eat_equal();
-                data_type.collation = Some(self.name_or_string()?.to_ascii_lowercase());
+                data_type.collation = Some(self.assigned_name()?.to_ascii_lowercase());
             } else if self.eat("BINARY") {
                 data_type.binary = true;
             } else if self.eat("ASCII") {

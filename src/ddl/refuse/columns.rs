@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use super::{Scene, expressions, names, options, sure_charset, values};
 use crate::ddl::Refusal;
-use crate::ddl::ast::{ColumnDef, ColumnKey, DataType, DefaultValue, GeneratedKind, Operation, TypeName};
-use crate::ddl::model::{BaseType, Column, Table, Visibility, bytes_per_character, lone_column};
+use crate::ddl::ast::{BaseType, ColumnDef, ColumnKey, DataType, DefaultValue, GeneratedKind, Operation};
+use crate::ddl::model::{Column, Table, Visibility, bytes_per_character, lone_column};
 use crate::sql::ServerVersion;
 
 /// Types that other databases have, and what to write instead. Sorted.
@@ -61,7 +61,7 @@ pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut
     for def in definitions {
         let name = &def.name.value;
         let mut refuse = |span, text: String| found.push(Refusal::fit(span, text));
-        if let TypeName::Other(word) = &def.data_type.name {
+        if let BaseType::Other(word) = &def.data_type.name {
             if let Ok(index) = ELSEWHERE.binary_search_by(|(other, _)| (*other).cmp(word)) {
                 let text = format!("MariaDB has no type {}; it is {}.", word.to_uppercase(), ELSEWHERE[index].1);
                 refuse(def.data_type.span, text);
@@ -92,7 +92,7 @@ pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut
         {
             refuse(def.data_type.span, format!("`{name}`: {text}"));
         }
-        let clocked = matches!(def.data_type.name, TypeName::DateTime | TypeName::Timestamp | TypeName::Other(_));
+        let clocked = matches!(def.data_type.name, BaseType::DateTime | BaseType::Timestamp | BaseType::Other(_));
         // Oracle's DATE is a DATETIME.
         if let Some(update) = def.on_update.as_ref().filter(|_| !clocked && !scene.profile.settings.dialect.oracle) {
             refuse(update.span, format!("`{name}`: ON UPDATE is for DATETIME and TIMESTAMP."));
@@ -118,8 +118,8 @@ fn digits(now: &str) -> Option<u64> {
 }
 
 /// Whether AUTO_INCREMENT is taken.
-fn counts(name: &TypeName) -> bool {
-    use TypeName as T;
+fn counts(name: &BaseType) -> bool {
+    use BaseType as T;
     matches!(
         name,
         T::TinyInt
@@ -137,7 +137,7 @@ fn counts(name: &TypeName) -> bool {
 
 /// What is wrong with the numbers in a type's parentheses. Source: Column_definition::check() in sql/field.cc; measured.
 fn size(data_type: &DataType) -> Option<String> {
-    use TypeName as T;
+    use BaseType as T;
     let length = data_type.length.unwrap_or(0);
     let decimals = data_type.decimals.map(u64::from);
     let most = |most: u64, what: &str| (length > most).then(|| format!("{length} {what}; {most} are allowed."));
@@ -174,7 +174,7 @@ pub(super) fn defined(
     for def in definitions {
         names::of_table_or_column(&def.name, "column", found);
         let Some(column) = after.column(&def.name.value) else { continue };
-        let known = Known { column, charset: charset(def, column, after) };
+        let known = ResolvedColumn { column, charset: charset(def, column, after) };
         let old = before.and_then(|table| table.column_by_id(column.id));
         definition(scene, def, known, old, found);
         expressions::defined(scene, def, after, found);
@@ -187,7 +187,7 @@ pub(super) fn anywhere(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mu
         names::of_table_or_column(&def.name, "column", found);
         let column = lone_column(def, &scene.profile.settings, scene.text);
         let charset = charset_written(def).then_some(column.data_type.charset.as_deref()).flatten();
-        definition(scene, def, Known { column: &column, charset }, None, found);
+        definition(scene, def, ResolvedColumn { column: &column, charset }, None, found);
     }
 }
 
@@ -219,7 +219,7 @@ fn no_value(written: &str, column: &Column) -> String {
 
 /// A column, and its character set where that is certain.
 #[derive(Clone, Copy)]
-struct Known<'a> {
+struct ResolvedColumn<'a> {
     column: &'a Column,
     charset: Option<&'a str>,
 }
@@ -233,7 +233,13 @@ fn charset_written(def: &ColumnDef) -> bool {
     def.data_type.charset.is_some() || def.data_type.collation.is_some()
 }
 
-fn definition(scene: &Scene<'_>, def: &ColumnDef, known: Known<'_>, old: Option<&Column>, found: &mut Vec<Refusal>) {
+fn definition(
+    scene: &Scene<'_>,
+    def: &ColumnDef,
+    known: ResolvedColumn<'_>,
+    old: Option<&Column>,
+    found: &mut Vec<Refusal>,
+) {
     let column = known.column;
     let (name, data_type) = (&column.name, &column.data_type);
     let strict = scene.profile.is_strict();

@@ -1,9 +1,9 @@
 //! Expressions of defaults, checks and generated columns: what they may call and read.
 
-use super::Scene;
+use super::{Scene, names};
 use crate::ddl::Refusal;
-use crate::ddl::ast::{CheckDef, ColumnDef, DefaultValue, Expr, GeneratedKind, Kind};
-use crate::ddl::model::{BaseType, Column, ColumnDefault, Generated, Table, same_name};
+use crate::ddl::ast::{BaseType, CheckDef, ColumnDef, DefaultValue, Expr, GeneratedKind, Kind};
+use crate::ddl::model::{Column, ColumnDefault, Generated, Table, same_name};
 use crate::sql::{Dialect, Token, TokenKind, tokens};
 
 /// Functions that no definition takes. Measured on 10.11.19 and 11.8. Sorted.
@@ -158,9 +158,11 @@ pub(super) fn written(scene: &Scene<'_>, def: &ColumnDef, found: &mut Vec<Refusa
     }
 }
 
-/// What the parser says of a check.
-pub(super) fn check(scene: &Scene<'_>, check: &CheckDef, found: &mut Vec<Refusal>) {
+/// What a check of the table calls and reads, and its name.
+pub(super) fn of_check(scene: &Scene<'_>, check: &CheckDef, table: &Table, found: &mut Vec<Refusal>) {
     calls(scene, &check.expr, Place::Check, found);
+    reads(&check.expr, Place::Check, table, found);
+    check.name.iter().for_each(|name| names::name(name, "check", found));
 }
 
 fn calls(scene: &Scene<'_>, expr: &Expr, place: Place, found: &mut Vec<Refusal>) {
@@ -272,11 +274,6 @@ fn computed_later(column: &str, read: &str, table: &Table) -> bool {
         (false, false) => filled && read_at > at,
         (true, false) => false,
     }
-}
-
-/// The same for a check of the table.
-pub(super) fn check_defined(check: &CheckDef, after: &Table, found: &mut Vec<Refusal>) {
-    reads(&check.expr, Place::Check, after, found);
 }
 
 fn reads(expr: &Expr, place: Place, after: &Table, found: &mut Vec<Refusal>) {

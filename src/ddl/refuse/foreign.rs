@@ -2,12 +2,11 @@
 
 use super::{Scene, names};
 use crate::ddl::ast::{
-    Body, CreateTable, ForeignKeyDef, GeneratedKind, Ident, Kind, ObjectName, Operation, References, ReferentialAction,
+    BaseType, Body, CreateTable, ForeignKeyDef, GeneratedKind, Ident, KeyType, Kind, ObjectName, Operation, References,
+    ReferentialAction,
 };
 use crate::ddl::classify::{TypeChange, compare};
-use crate::ddl::model::{
-    Applied, BaseType, Column, ColumnId, ColumnType, ForeignKey, Key, KeyKind, Lookup, Table, same_name,
-};
+use crate::ddl::model::{Applied, Column, ColumnId, ColumnType, ForeignKey, Key, Lookup, Table, same_name};
 use crate::ddl::{Algorithm, Refusal, judge};
 use crate::sql::ServerVersion;
 
@@ -125,7 +124,7 @@ pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, 
     }
 }
 
-/// The foreign keys that ALTER TABLE adds.
+/// The foreign keys that ALTER TABLE adds. `operations` lack those that IF NOT EXISTS skips.
 pub(super) fn of_alter(
     scene: &Scene<'_>,
     operations: &[&Operation],
@@ -135,12 +134,7 @@ pub(super) fn of_alter(
 ) {
     for operation in operations {
         match operation {
-            Operation::AddForeignKey(def) => {
-                let taken = def.written_name().is_some_and(|name| before.foreign_key(&name.value).is_some());
-                if !(def.if_not_exists && taken) {
-                    key(scene, def, Some(before), after, found);
-                }
-            }
+            Operation::AddForeignKey(def) => key(scene, def, Some(before), after, found),
             Operation::AddColumn { column, .. } => {
                 if let Some(references) = &column.references {
                     check(scene, None, &[&column.name], references, before, after, found);
@@ -294,7 +288,7 @@ fn check(
 
 /// Whether a foreign key finds its rows by a key.
 fn begins_with(key: &Key, columns: &[ColumnId]) -> bool {
-    matches!(key.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
+    key.kind.is_ordinary()
         && !key.long_hash
         && key.parts.len() >= columns.len()
         && key.parts.iter().zip(columns).all(|(part, column)| part.column == *column && part.prefix.is_none())
@@ -339,7 +333,7 @@ enum Stored {
     Bytes,
     Text,
     /// By how many bytes they have, and whether there is no sign.
-    Integer(u8, bool),
+    Integer(u64, bool),
     Day,
     Float,
     Double,
@@ -348,15 +342,10 @@ enum Stored {
 
 fn stored(data_type: &ColumnType) -> Stored {
     use BaseType as B;
-    let unsigned = data_type.unsigned;
     match &data_type.base {
-        B::TinyInt => Stored::Integer(1, unsigned),
-        B::SmallInt => Stored::Integer(2, unsigned),
-        B::MediumInt => Stored::Integer(3, unsigned),
-        B::Int => Stored::Integer(4, unsigned),
-        B::BigInt => Stored::Integer(8, unsigned),
+        base if base.is_integer() => Stored::Integer(base.integer_bytes(), data_type.unsigned),
         B::Date => Stored::Day,
-        B::Enum => Stored::Integer(if data_type.members.len() < 256 { 1 } else { 2 }, true),
+        B::Enum => Stored::Integer(data_type.member_bytes() as u64, true),
         B::Char | B::VarChar => Stored::Text,
         B::Binary | B::VarBinary | B::Decimal | B::DateTime | B::Timestamp | B::Time if !data_type.old_format => {
             Stored::Bytes
@@ -369,7 +358,7 @@ fn stored(data_type: &ColumnType) -> Stored {
 
 /// Why values of two types cannot be compared by a foreign key; `None` where they can, or where that is not known.
 fn differ(child: &ColumnType, parent: &ColumnType, sure: bool) -> Option<&'static str> {
-    if child.base.is_text() || child.base.is_blob() || parent.base.is_text() || parent.base.is_blob() {
+    if child.base.is_text_or_blob() || parent.base.is_text_or_blob() {
         return Some("no foreign key takes TEXT or BLOB.");
     }
     match (stored(child), stored(parent)) {
@@ -394,7 +383,7 @@ fn described(data_type: &ColumnType) -> String {
 }
 
 /// What a statement does to foreign keys that are there already.
-struct Change<'a> {
+struct ChangedTable<'a> {
     scene: &'a Scene<'a>,
     before: &'a Table,
     after: &'a Table,
@@ -422,7 +411,7 @@ pub(super) fn existing(scene: &Scene<'_>, applied: &Applied, operations: &[&Oper
         .collect();
     let judged = judge(scene.statement, scene.text, applied, scene.profile);
     let copies = judged.certain && judged.algorithm == Some(Algorithm::Copy);
-    let change = Change { scene, before, after, dropped, copies };
+    let change = ChangedTable { scene, before, after, dropped, copies };
     let moves = !after.is_innodb() || after.partitioning.is_some() && before.partitioning.is_none();
     if moves {
         let (table, key) = match (before.foreign_keys.first(), children.first()) {
@@ -453,7 +442,7 @@ pub(super) fn existing(scene: &Scene<'_>, applied: &Applied, operations: &[&Oper
     }
 }
 
-impl Change<'_> {
+impl ChangedTable<'_> {
     fn drops(&self, key: &ForeignKey) -> bool {
         self.dropped.iter().any(|name| same_name(name, &key.name))
     }
@@ -498,7 +487,7 @@ impl Change<'_> {
         let finds = |table: &Table| table.keys.iter().any(|key| begins_with(key, ids));
         let had = self.before.keys.iter().find(|key| begins_with(key, ids))?;
         // Where the table is not copied, the server does not check whether the primary key is still needed (measured).
-        let missed = had.kind != KeyKind::Primary || self.copies;
+        let missed = had.kind != KeyType::Primary || self.copies;
         (checked && missed && !finds(self.after))
             .then(|| format!("The foreign key {label} needs the key `{}`. First: {way}", had.name))
     }

@@ -2,7 +2,7 @@
 
 use super::Scene;
 use crate::ddl::Refusal;
-use crate::ddl::ast::{Body, Ident, KeyType, Operation};
+use crate::ddl::ast::{Body, Ident, Operation};
 use crate::ddl::model::{Table, same_name};
 
 /// `scene` is before the statement.
@@ -64,7 +64,7 @@ fn touches_rows(operation: &Operation) -> bool {
         | Operation::DropColumn { .. }
         | Operation::ModifyColumn { .. }
         | Operation::ChangeColumn { .. } => true,
-        Operation::AddKey(key) => matches!(key.key_type, KeyType::Primary | KeyType::Unique),
+        Operation::AddKey(key) => key.key_type.is_unique(),
         _ => false,
     }
 }

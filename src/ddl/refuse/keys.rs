@@ -2,8 +2,10 @@
 
 use super::{Scene, expressions, names, rows, sure_charset};
 use crate::ddl::Refusal;
-use crate::ddl::ast::{ColumnDef, ColumnKey, CreateTable, Ident, KeyDef, KeyOption, KeyPart, KeyType, Operation};
-use crate::ddl::model::{BaseType, Column, ColumnType, Table, bytes_per_character, same_name};
+use crate::ddl::ast::{
+    BaseType, ColumnDef, ColumnKey, CreateTable, Ident, KeyDef, KeyOption, KeyPart, KeyType, Operation,
+};
+use crate::ddl::model::{Column, ColumnType, Table, bytes_per_character, same_name};
 
 /// The keys of CREATE TABLE, and its checks.
 pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, found: &mut Vec<Refusal>) {
@@ -18,11 +20,7 @@ pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, 
         }
         key(scene, def, table, found);
     }
-    for check in &create.checks {
-        expressions::check(scene, check, found);
-        expressions::check_defined(check, table, found);
-        check.name.iter().for_each(|name| names::name(name, "check", found));
-    }
+    create.checks.iter().for_each(|check| expressions::of_check(scene, check, table, found));
 }
 
 /// The keys and checks that ALTER TABLE adds, and the new names of old ones.
@@ -39,11 +37,7 @@ pub(super) fn of_alter(
             Operation::AddColumn { column, .. }
             | Operation::ModifyColumn { column, .. }
             | Operation::ChangeColumn { column, .. } => of_column(scene, column, after, found),
-            Operation::AddCheck(check) => {
-                expressions::check(scene, check, found);
-                expressions::check_defined(check, after, found);
-                check.name.iter().for_each(|name| names::name(name, "check", found));
-            }
+            Operation::AddCheck(check) => expressions::of_check(scene, check, after, found),
             Operation::RenameKey { from, to, .. } => {
                 names::name(to, "key", found);
                 for name in [from, to].into_iter().filter(|name| same_name(&name.value, "PRIMARY")) {
@@ -62,7 +56,6 @@ pub(super) fn of_alter(
 
 /// A column leaves a primary or unique key only together with all others: fewer columns would mean something else.
 pub(crate) fn broken_keys(before: &Table, after: &Table, operations: &[&Operation]) -> Vec<Refusal> {
-    use crate::ddl::model::KeyKind::{Primary, Unique};
     let mut found = Vec::new();
     for operation in operations {
         let Operation::DropColumn { name, .. } = operation else { continue };
@@ -71,7 +64,7 @@ pub(crate) fn broken_keys(before: &Table, after: &Table, operations: &[&Operatio
         };
         let kept = |key: &&crate::ddl::model::Key| {
             let stands = after.keys.iter().any(|other| other.id == key.id);
-            matches!(key.kind, Primary | Unique) && stands && key.parts.iter().any(|part| part.column == column.id)
+            key.kind.is_unique() && stands && key.has_column(column.id)
         };
         if let Some(key) = before.keys.iter().find(kept) {
             let text = format!(
@@ -150,8 +143,8 @@ fn parts(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table, fou
 fn wrong(kind: KeyType, part: &KeyPart, column: &Column) -> Option<String> {
     let (name, data_type) = (&column.name, &column.data_type);
     let base = &data_type.base;
-    let sized = matches!(base, BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary);
-    let long = base.is_text() || base.is_blob();
+    let sized = base.is_sized_string();
+    let long = base.is_text_or_blob();
     match kind {
         KeyType::Fulltext => {
             let text = base.is_text() || matches!(base, BaseType::Char | BaseType::VarChar);
@@ -215,7 +208,7 @@ fn prefix_passes(data_type: &ColumnType, prefix: u64) -> bool {
 /// Why a key is too long. A unique key that is too long is kept as a hash, and other keys hold as much of a single long
 /// column as fits.
 fn length(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) -> Option<String> {
-    if !matches!(kind, KeyType::Primary | KeyType::Plain | KeyType::Unique) || scene.profile.page_size != 16_384 {
+    if !kind.is_ordinary() || scene.profile.page_size != 16_384 {
         return None;
     }
     let most = match table.options.engine.as_str() {
@@ -231,14 +224,14 @@ fn length(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) ->
         let column = table.column(&part.column.value)?;
         let base = &column.data_type.base;
         let least = held(table, part, column);
-        let whole = part.prefix.is_none() && (base.is_text() || base.is_blob());
+        let whole = part.prefix.is_none() && (base.is_text_or_blob());
         // With another character set it may be longer, and become a hash.
         hashed |= whole || base.has_charset() && sure_charset(table, &column.data_type).is_none();
         if least > 767 {
             longest = longest.or(Some((least, &column.name)));
         }
         // What is too long for a plain key is cut.
-        total += if kind == KeyType::Plain { least.min(most) } else { least };
+        total += if kind == KeyType::Index { least.min(most) } else { least };
     }
     hashed = kind == KeyType::Unique && (hashed || total > most);
     if let Some((bytes, name)) = longest.filter(|_| short && !hashed) {
@@ -259,11 +252,9 @@ fn held(table: &Table, part: &KeyPart, column: &Column) -> u64 {
         _ => 1,
     };
     match data_type.base {
-        BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary => {
-            part.prefix.or(data_type.length).unwrap_or(1) * width
-        }
+        ref base if base.is_sized_string() => part.prefix.or(data_type.length).unwrap_or(1) * width,
         BaseType::TinyText | BaseType::TinyBlob if part.prefix.is_none() => 0,
-        ref base if base.is_text() || base.is_blob() => part.prefix.map_or(3072, |prefix| prefix * width),
+        ref base if base.is_text_or_blob() => part.prefix.map_or(3072, |prefix| prefix * width),
         _ => rows::fixed(data_type).max(1),
     }
 }

@@ -110,14 +110,14 @@ fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Ve
             columns::defined(scene, &definitions, None, table, found);
             keys::of_create(scene, create, table, found);
             foreign::of_create(scene, create, table, found);
-            partitions::of_create(scene, create, table, found);
+            create.partition_by.iter().for_each(|by| partitions::partitioned(scene, by, table, found));
             options::of_table(scene, &create.options, table, found);
             if found.is_empty() {
                 table::flaws(scene, None, table, found);
             }
         }
         Body::AlterTable(alter) => {
-            let definitions: Vec<&ColumnDef> = alter.operations().filter_map(definition).collect();
+            let definitions: Vec<&ColumnDef> = alter.operations().filter_map(Operation::definition).collect();
             columns::written(scene, &definitions, found);
             let options: Vec<TableOption> = alter.operations().filter_map(table_option).cloned().collect();
             options::written(scene, &options, found);
@@ -129,7 +129,8 @@ fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Ve
             let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
                 if !alter.if_exists {
                     let sure = |operation: &&Operation| !is_conditional(operation);
-                    let definitions: Vec<&ColumnDef> = alter.operations().filter(sure).filter_map(definition).collect();
+                    let definitions: Vec<&ColumnDef> =
+                        alter.operations().filter(sure).filter_map(Operation::definition).collect();
                     columns::anywhere(scene, &definitions, found);
                 }
                 return;
@@ -138,7 +139,7 @@ fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Ve
                 return;
             }
             let acting: Vec<&Operation> = alter.operations().filter(|operation| acts(operation, before)).collect();
-            let definitions: Vec<&ColumnDef> = acting.iter().copied().filter_map(definition).collect();
+            let definitions: Vec<&ColumnDef> = acting.iter().copied().filter_map(Operation::definition).collect();
             names::of_alter(&acting, before, after, found);
             columns::defined(scene, &definitions, Some(before), after, found);
             columns::defaults(scene, &acting, after, found);
@@ -238,16 +239,6 @@ fn acts(operation: &Operation, before: &Table) -> bool {
             .is_none_or(|name| !before.checks.iter().any(|other| same_name(&other.name, &name.value))),
         Operation::AddPeriod { name, .. } => !before.periods.iter().any(|period| same_name(&period.name, &name.value)),
         _ => true,
-    }
-}
-
-/// The column that a clause defines.
-fn definition(operation: &Operation) -> Option<&ColumnDef> {
-    match operation {
-        Operation::AddColumn { column, .. }
-        | Operation::ModifyColumn { column, .. }
-        | Operation::ChangeColumn { column, .. } => Some(column),
-        _ => None,
     }
 }
 

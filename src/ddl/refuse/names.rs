@@ -62,11 +62,9 @@ enum Claim {
 fn claim(operation: &Operation) -> Option<(Claim, &Ident)> {
     match operation {
         Operation::DropColumn { name, .. } => Some((Claim::Drop, name)),
-        Operation::ModifyColumn { column, .. } => Some((Claim::Define, &column.name)),
-        Operation::ChangeColumn { old, .. } => Some((Claim::Define, old)),
         Operation::SetDefault { column, .. } | Operation::DropDefault { column, .. } => Some((Claim::Default, column)),
         Operation::RenameColumn { from, .. } => Some((Claim::Rename, from)),
-        _ => None,
+        _ => operation.redefined().map(|(old, _)| (Claim::Define, old)),
     }
 }
 

@@ -5,10 +5,8 @@ use std::collections::HashSet;
 use super::{Scene, is_conditional};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Statement};
-use crate::ddl::model::{Lookup, accounts};
+use crate::ddl::model::{Lookup, PASSES, accounts};
 use crate::sql::{Span, tokens};
-
-const PASSES: &str = "IF EXISTS passes over what does not exist.";
 
 /// What a name stands for, in a message.
 fn kind(found: Lookup<'_>) -> Option<&'static str> {
@@ -179,6 +177,13 @@ fn dropped(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&Object
     }
 }
 
+/// Whether IF [NOT] EXISTS or OR REPLACE stands before a name.
+fn is_spared(scene: &Scene<'_>, name: Span) -> bool {
+    let head = scene.text.get(..name.start as usize).unwrap_or_default();
+    let words = tokens(head, scene.profile.settings.dialect);
+    words.iter().any(|word| word.is_word(head, "EXISTS") || word.is_word(head, "REPLACE"))
+}
+
 /// Users and roles.
 fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
     let kind = scene.statement.kind;
@@ -187,13 +192,8 @@ fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
         Kind::AlterUser | Kind::DropUser | Kind::DropRole => true,
         _ => return,
     };
-    let dialect = scene.profile.settings.dialect;
-    let spared = |span: Span| {
-        let head = scene.text.get(..span.start as usize).unwrap_or_default();
-        tokens(head, dialect).iter().any(|word| word.is_word(head, "EXISTS") || word.is_word(head, "REPLACE"))
-    };
-    let named = accounts(kind, scene.text, dialect);
-    if named.first().is_none_or(|first| spared(first.span)) {
+    let named = accounts(kind, scene.text, scene.profile.settings.dialect);
+    if named.first().is_none_or(|first| is_spared(scene, first.span)) {
         return;
     }
     for account in named {
@@ -216,9 +216,6 @@ fn program(scene: &Scene<'_>, refuse: &mut impl FnMut(&ObjectName, String)) {
     let Some(name) = objects.first() else { return };
     let shown = name.qualified(scene.database);
     let there = |kind| scene.catalog.program(name.database_or(scene.database), kind, &name.name.value);
-    // IF [NOT] EXISTS and OR REPLACE stand before the name.
-    let head = scene.text.get(..name.span().start as usize).unwrap_or_default();
-    let words = tokens(head, scene.profile.settings.dialect);
     let (dropped, word) = match kind {
         Kind::DropTrigger => (Some(Kind::CreateTrigger), "trigger"),
         Kind::DropProcedure | Kind::AlterProcedure => (Some(Kind::CreateProcedure), "procedure"),
@@ -230,7 +227,7 @@ fn program(scene: &Scene<'_>, refuse: &mut impl FnMut(&ObjectName, String)) {
         Kind::CreateEvent => (None, "event"),
         _ => return,
     };
-    let spared = words.iter().any(|word| word.is_word(head, "EXISTS") || word.is_word(head, "REPLACE"));
+    let spared = is_spared(scene, name.span());
     match dropped {
         Some(made) if !spared && there(made) == Some(false) => {
             refuse(name, format!("The {word} {shown} does not exist. {PASSES}"));

@@ -3,7 +3,7 @@
 use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{AlterTable, Operation, TableOption};
-use crate::ddl::model::{Table, charset_of, is_charset};
+use crate::ddl::model::{Table, canonical, canonical_collation, charset_of, is_charset};
 
 /// Engines that a MariaDB server can have, as plugins or built in. Sorted.
 const ENGINES: &[&str] = &[
@@ -147,14 +147,12 @@ pub(super) fn charset_misfits(charset: Option<&str>, collation: Option<&str>) ->
     }
     let collation = collation?;
     // Those of Unicode 14 stand without a character set, too.
-    let canonical = collation.strip_prefix("utf8_").map(|rest| format!("utf8mb3_{rest}"));
-    let Some(of) = charset_of(canonical.as_deref().unwrap_or(&collation)) else {
+    let Some(of) = charset_of(&canonical_collation(&collation)) else {
         let short = collation.starts_with("uca1400_");
         return (!short).then(|| format!("MariaDB has no collation {collation}."));
     };
-    let plain = |name: &str| if name == "utf8" { "utf8mb3".to_owned() } else { name.to_owned() };
     charset
-        .filter(|charset| plain(&of) != plain(charset))
+        .filter(|charset| canonical(&of) != canonical(charset))
         .map(|charset| format!("{collation} is a collation of {of}, and the character set is {charset}."))
 }
 

@@ -8,17 +8,10 @@ use self::bounds::{Bound, below, bounds};
 use super::{Scene, names};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{
-    Body, CreateTable, Expr, Ident, Operation, PartitionBy, PartitionDef, PartitionMethod, PartitionNames, PartitionOp,
+    BaseType, Body, Expr, Ident, Operation, PartitionBy, PartitionDef, PartitionMethod, PartitionNames, PartitionOp,
     PartitionValues,
 };
-use crate::ddl::model::{BaseType, Lookup, Partitioning, Table, same_name};
-
-/// PARTITION BY of CREATE TABLE.
-pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, found: &mut Vec<Refusal>) {
-    if let Some(by) = &create.partition_by {
-        partitioned(scene, by, table, found);
-    }
-}
+use crate::ddl::model::{Lookup, Partitioning, Table, same_name};
 
 /// PARTITION BY of ALTER TABLE.
 pub(super) fn of_alter(scene: &Scene<'_>, operations: &[&Operation], after: &Table, found: &mut Vec<Refusal>) {
@@ -43,7 +36,9 @@ pub(super) fn maintained(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
             continue;
         }
         match (operation, &table.partitioning) {
-            (Operation::Partition(op), Some(by)) => Work { scene, by, table, found: &mut *found }.operation(op),
+            (Operation::Partition(op), Some(by)) => {
+                MaintenanceCheck { scene, by, table, found: &mut *found }.operation(op)
+            }
             (Operation::Partition(op), None) if matches!(**op, PartitionOp::Discard(_) | PartitionOp::Import(_)) => {}
             (Operation::Partition(_) | Operation::RemovePartitioning, None) => {
                 found.push(Refusal::fit(None, format!("{} has no partitions.", table.name)));
@@ -63,19 +58,19 @@ fn is_of_tablespace(operation: &Operation) -> bool {
 
 /// How rows find their partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Scheme {
     Range,
     List,
     Hash,
     Time,
 }
 
-fn way(method: &PartitionMethod) -> Way {
+fn scheme(method: &PartitionMethod) -> Scheme {
     match method {
-        PartitionMethod::Range(_) | PartitionMethod::RangeColumns(_) => Way::Range,
-        PartitionMethod::List(_) | PartitionMethod::ListColumns(_) => Way::List,
-        PartitionMethod::Hash { .. } | PartitionMethod::Key { .. } => Way::Hash,
-        PartitionMethod::SystemTime(_) => Way::Time,
+        PartitionMethod::Range(_) | PartitionMethod::RangeColumns(_) => Scheme::Range,
+        PartitionMethod::List(_) | PartitionMethod::ListColumns(_) => Scheme::List,
+        PartitionMethod::Hash { .. } | PartitionMethod::Key { .. } => Scheme::Hash,
+        PartitionMethod::SystemTime(_) => Scheme::Time,
     }
 }
 
@@ -108,8 +103,9 @@ fn parts_of<'a>(by: &'a Partitioning, scene: &Scene<'_>) -> Vec<Part<'a>> {
         .collect()
 }
 
-fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut Vec<Refusal>) {
-    let way = way(&by.method);
+/// PARTITION BY, on the table as the statement leaves it.
+pub(super) fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut Vec<Refusal>) {
+    let scheme = scheme(&by.method);
     let mut refuse = |text: String| found.push(Refusal::fit(by.span, text));
     match &by.method {
         PartitionMethod::Hash { expr, .. } | PartitionMethod::Range(expr) | PartitionMethod::List(expr) => {
@@ -124,7 +120,7 @@ fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut V
                         "The table is partitioned by `{}`, which is not one of its columns.",
                         name.value
                     )),
-                    Some(column) if column.data_type.base.is_text() || column.data_type.base.is_blob() => {
+                    Some(column) if column.data_type.base.is_text_or_blob() => {
                         refuse(format!("A table cannot be partitioned by TEXT or BLOB, and `{}` is one.", name.value));
                     }
                     Some(column)
@@ -136,14 +132,13 @@ fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut V
                     Some(_) => {}
                 }
             }
-            let keyless = columns.is_empty() && table.clustered_key().is_none();
-            if keyless && matches!(by.method, PartitionMethod::Key { .. }) {
+            if by.method.is_by_primary_key() && table.clustered_key().is_none() {
                 refuse("KEY () stands for the primary key, and the table has none. Name the columns.".to_owned());
             }
         }
         PartitionMethod::SystemTime(_) => {}
     }
-    if matches!(way, Way::Range | Way::List) && by.partitions.is_empty() {
+    if matches!(scheme, Scheme::Range | Scheme::List) && by.partitions.is_empty() {
         refuse("Each partition by RANGE or LIST has to be written, with its values.".to_owned());
     }
     match by.count {
@@ -154,11 +149,11 @@ fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut V
         }
         _ => {}
     }
-    written(&by.partitions, way, found);
+    written(&by.partitions, scheme, found);
     values(scene, &by.method, table, &by.partitions, found);
     let parts: Vec<Part<'_>> = by.partitions.iter().map(|def| Part::new(def, scene)).collect();
     unique(&parts, found);
-    order(&parts, way, found);
+    order(&parts, scheme, found);
 }
 
 /// Whether RANGE COLUMNS and LIST COLUMNS do not take the type (measured).
@@ -243,10 +238,7 @@ fn by_expression(expr: &Expr, table: &Table, refuse: &mut impl FnMut(String)) {
 
 /// Why partitions cannot go by a column of this type alone.
 pub(super) fn unfit(by: &Partitioning, table: &Table) -> Option<String> {
-    let expr = match &by.method {
-        PartitionMethod::Hash { expr, .. } | PartitionMethod::Range(expr) | PartitionMethod::List(expr) => expr,
-        _ => return None,
-    };
+    let expr = by.method.expression()?;
     let bare = expr.facts.functions.is_empty() && by.columns.len() == 1 && expr.span.end - expr.span.start < 70;
     let column = by.columns.first().and_then(|id| table.column_by_id(*id)).filter(|_| bare)?;
     let base = &column.data_type.base;
@@ -265,16 +257,16 @@ pub(super) fn unfit(by: &Partitioning, table: &Table) -> Option<String> {
 }
 
 /// Each partition says its values in the way of its table.
-fn written(partitions: &[PartitionDef], way: Way, found: &mut Vec<Refusal>) {
+fn written(partitions: &[PartitionDef], scheme: Scheme, found: &mut Vec<Refusal>) {
     for def in partitions {
-        let wanted = match (way, &def.values) {
-            (Way::Time, _)
-            | (Way::Range, Some(PartitionValues::LessThan(_) | PartitionValues::MaxValue))
-            | (Way::List, Some(PartitionValues::In(_) | PartitionValues::Default))
-            | (Way::Hash, None) => continue,
-            (Way::Range, _) => "VALUES LESS THAN (..)",
-            (Way::List, _) => "VALUES IN (..)",
-            (Way::Hash, _) => "no values",
+        let wanted = match (scheme, &def.values) {
+            (Scheme::Time, _)
+            | (Scheme::Range, Some(PartitionValues::LessThan(_) | PartitionValues::MaxValue))
+            | (Scheme::List, Some(PartitionValues::In(_) | PartitionValues::Default))
+            | (Scheme::Hash, None) => continue,
+            (Scheme::Range, _) => "VALUES LESS THAN (..)",
+            (Scheme::List, _) => "VALUES IN (..)",
+            (Scheme::Hash, _) => "no values",
         };
         found.push(Refusal::fit(
             def.span,
@@ -331,9 +323,9 @@ fn unique(parts: &[Part<'_>], found: &mut Vec<Refusal>) {
 }
 
 /// Ranges grow, and lists share nothing.
-fn order(parts: &[Part<'_>], way: Way, found: &mut Vec<Refusal>) {
-    match way {
-        Way::Range => {
+fn order(parts: &[Part<'_>], scheme: Scheme, found: &mut Vec<Refusal>) {
+    match scheme {
+        Scheme::Range => {
             for pair in parts.windows(2) {
                 let [one, next] = pair else { continue };
                 let (Some(low), Some(high)) = (&one.bounds, &next.bounds) else { continue };
@@ -355,7 +347,7 @@ fn order(parts: &[Part<'_>], way: Way, found: &mut Vec<Refusal>) {
                 }
             }
         }
-        Way::List => {
+        Scheme::List => {
             let mut seen: HashSet<&Bound> = HashSet::new();
             for part in parts {
                 for bound in part.bounds.iter().flatten() {
@@ -367,19 +359,19 @@ fn order(parts: &[Part<'_>], way: Way, found: &mut Vec<Refusal>) {
                 }
             }
         }
-        Way::Hash | Way::Time => {}
+        Scheme::Hash | Scheme::Time => {}
     }
 }
 
 /// A maintenance clause on a table with partitions.
-struct Work<'a, 'f> {
+struct MaintenanceCheck<'a, 'f> {
     scene: &'a Scene<'a>,
     by: &'a Partitioning,
     table: &'a Table,
     found: &'f mut Vec<Refusal>,
 }
 
-impl Work<'_, '_> {
+impl MaintenanceCheck<'_, '_> {
     fn refuse(&mut self, name: Option<&Ident>, text: impl Into<String>) {
         self.found.push(Refusal::fit(name.map(|name| name.span), text));
     }
@@ -390,7 +382,7 @@ impl Work<'_, '_> {
 
     /// Whether the partition is there. Those by time come by themselves.
     fn exists(&mut self, name: &Ident, advice: &str) -> bool {
-        let there = self.place(name).is_some() || way(&self.by.method) == Way::Time;
+        let there = self.place(name).is_some() || scheme(&self.by.method) == Scheme::Time;
         if !there {
             let text = format!("There is no partition `{}` in {}. {advice}", name.value, self.table.name);
             self.refuse(Some(name), text.trim_end());
@@ -399,22 +391,22 @@ impl Work<'_, '_> {
     }
 
     fn operation(&mut self, op: &PartitionOp) {
-        let way = way(&self.by.method);
+        let scheme = scheme(&self.by.method);
         let count = self.by.partitions.len();
         match op {
             PartitionOp::Add { if_not_exists, partitions, count: more } => {
                 if *if_not_exists && partitions.iter().any(|def| self.place(&def.name).is_some()) {
                     return;
                 }
-                if more.is_some() && matches!(way, Way::Range | Way::List) {
+                if more.is_some() && matches!(scheme, Scheme::Range | Scheme::List) {
                     self.refuse(None, "Each partition by RANGE or LIST has to be written, with its values.");
                 }
-                written(partitions, way, self.found);
+                written(partitions, scheme, self.found);
                 values(self.scene, &self.by.method, self.table, partitions, self.found);
-                self.together(partitions, count);
+                self.together(partitions);
             }
             PartitionOp::Drop { if_exists, names } => {
-                if way == Way::Hash {
+                if scheme == Scheme::Hash {
                     let text =
                         "Partitions by HASH or KEY are not dropped by name. COALESCE PARTITION 1 makes them one fewer.";
                     return self.refuse(None, text);
@@ -424,12 +416,12 @@ impl Work<'_, '_> {
                     return;
                 }
                 let places: HashSet<_> = names.iter().filter_map(|name| self.place(name)).collect();
-                if places.len() == count && way != Way::Time {
+                if places.len() == count && scheme != Scheme::Time {
                     self.refuse(None, "No partition would be left. Use DROP TABLE or TRUNCATE TABLE.");
                 }
             }
             PartitionOp::Coalesce(fewer) => {
-                if way != Way::Hash {
+                if scheme != Scheme::Hash {
                     self.refuse(
                         None,
                         "COALESCE PARTITION is for partitions by HASH or KEY; the others are dropped by name.",
@@ -462,59 +454,49 @@ impl Work<'_, '_> {
             }
             PartitionOp::ConvertFromTable { table, partition, .. } => {
                 self.other(table);
-                written(std::slice::from_ref(partition), way, self.found);
-                self.together(std::slice::from_ref(partition), count);
+                written(std::slice::from_ref(partition), scheme, self.found);
+                self.together(std::slice::from_ref(partition));
             }
             PartitionOp::Reorganize { names, partitions } if !names.is_empty() => self.reorganize(names, partitions),
             _ => {}
         }
     }
 
-    /// New partitions after the first `kept` old ones.
-    fn together(&mut self, new: &[PartitionDef], kept: usize) {
-        let way = way(&self.by.method);
+    /// New partitions after the old ones.
+    fn together(&mut self, new: &[PartitionDef]) {
+        let scheme = scheme(&self.by.method);
         let mut parts = parts_of(self.by, self.scene);
-        parts.truncate(kept);
         parts.extend(new.iter().map(|def| Part::new(def, self.scene)));
         unique(&parts, self.found);
-        order(&parts, way, self.found);
+        order(&parts, scheme, self.found);
     }
 
     fn reorganize(&mut self, names: &[Ident], new: &[PartitionDef]) {
-        let way = way(&self.by.method);
-        if way == Way::Time || !names.iter().all(|name| self.exists(name, "")) {
+        let scheme = scheme(&self.by.method);
+        if scheme == Scheme::Time || !names.iter().all(|name| self.exists(name, "")) {
             return;
         }
         let mut places: Vec<usize> = names.iter().filter_map(|name| self.place(name)).collect();
         places.sort_unstable();
         places.dedup();
         let (Some(first), Some(last)) = (places.first().copied(), places.last().copied()) else { return };
-        if way == Way::Range && last - first + 1 != places.len() {
+        if scheme == Scheme::Range && last - first + 1 != places.len() {
             return self
                 .refuse(names.first(), "Partitions by RANGE are reorganized together only where they are neighbours.");
         }
-        written(new, way, self.found);
+        written(new, scheme, self.found);
         let old = parts_of(self.by, self.scene);
         let ended = old[last].bounds.clone();
         let is_last = last + 1 == old.len();
-        let mut parts: Vec<Part<'_>> = Vec::with_capacity(old.len() + new.len());
-        let mut replaced = false;
-        for (index, part) in old.into_iter().enumerate() {
-            if places.contains(&index) {
-                if !replaced {
-                    parts.extend(new.iter().map(|def| Part::new(def, self.scene)));
-                    replaced = true;
-                }
-            } else {
-                parts.push(part);
-            }
-        }
+        let kept = old.into_iter().enumerate().filter(|(index, _)| !places.contains(index));
+        let mut parts: Vec<Part<'_>> = kept.map(|(_, part)| part).collect();
+        parts.splice(first..first, new.iter().map(|def| Part::new(def, self.scene)));
         unique(&parts, self.found);
         if !self.found.is_empty() {
             return;
         }
         let end = new.last().and_then(|def| Part::new(def, self.scene).bounds);
-        if way == Way::Range
+        if scheme == Scheme::Range
             && let (Some(old), Some(new)) = (ended, end)
         {
             let shorter = below(&new, &old) == Some(true);
@@ -525,7 +507,7 @@ impl Work<'_, '_> {
                     .refuse(None, format!("The new partitions must reach {what} the old ones, and they do not."));
             }
         }
-        order(&parts, way, self.found);
+        order(&parts, scheme, self.found);
     }
 
     /// A table that changes places with a partition.

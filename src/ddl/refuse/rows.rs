@@ -2,7 +2,8 @@
 
 use super::sure_charset;
 use crate::ddl::ServerProfile;
-use crate::ddl::model::{BaseType, Column, ColumnType, Table, bytes_per_character};
+use crate::ddl::ast::BaseType;
+use crate::ddl::model::{Column, ColumnType, Table, bytes_per_character};
 
 /// The longest row of any engine, in bytes. Texts and blobs count as the pointers to them.
 const ROW: u64 = 65_535;
@@ -79,7 +80,7 @@ fn in_page(table: &Table, column: &Column, pointer: u64) -> u64 {
         BaseType::Char if most > 1 && least > 1 => (length * least, length * most),
         BaseType::Char | BaseType::Binary if length <= 255 && most == 1 => return length,
         BaseType::Char | BaseType::VarChar | BaseType::VarBinary | BaseType::Binary => (length * least, length * most),
-        ref base if base.is_text() || base.is_blob() => (pointer, u64::MAX),
+        ref base if base.is_text_or_blob() => (pointer, u64::MAX),
         _ => return fixed(data_type),
     };
     1 + if longest > 255 { shortest.min(pointer) } else { shortest }

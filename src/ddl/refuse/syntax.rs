@@ -7,7 +7,7 @@ mod definitions;
 
 use super::Scene;
 use crate::ddl::Refusal;
-use crate::ddl::ast::{Body, Class, ColumnDef, Ident, Kind, Operation};
+use crate::ddl::ast::{Body, Class, Ident, Kind, Operation};
 use crate::ddl::knowledge::{Feature, features, reserved_since};
 use crate::sql::{Dialect, Span, Token, TokenKind, tokens};
 
@@ -69,6 +69,16 @@ impl<'a> Words<'a> {
         self.outside().find(|index| self.is_any(*index, words))
     }
 
+    /// The first such character that no parenthesis holds.
+    fn find_punct(self, byte: u8) -> Option<usize> {
+        self.outside().find(|index| self.punct(*index, byte))
+    }
+
+    /// The refusal of a word before which a comma is missing.
+    fn missing_comma(self, index: usize) -> Refusal {
+        Refusal::syntax(self.span(index), format!("A comma is missing before {}.", self.text(index).to_uppercase()))
+    }
+
     fn span(self, index: usize) -> Option<Span> {
         self.tokens.get(index).map(|token| token.span)
     }
@@ -107,7 +117,10 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                     _ => {}
                 }
             }
-            alter.operations().filter_map(super::definition).for_each(|def| column(words, def, &mut found));
+            alter
+                .operations()
+                .filter_map(Operation::definition)
+                .for_each(|def| definitions::column(words.within(def.span), def, &mut found));
             new_names(statement_names(alter.operations()), scene, &mut found);
         }
         Body::CreateTable(create) => {
@@ -118,7 +131,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                     found.extend(create.unknown.iter().filter_map(mistake));
                 }
             }
-            create.columns.iter().for_each(|def| column(words, def, &mut found));
+            create.columns.iter().for_each(|def| definitions::column(words.within(def.span), def, &mut found));
             definitions::options(words, &create.options, &mut found);
             let names = create.columns.iter().map(|column| &column.name);
             new_names(std::iter::once(&create.table.name).chain(names), scene, &mut found);
@@ -180,10 +193,6 @@ fn new_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, foun
     }
 }
 
-fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
-    definitions::column(words.within(def.span), def, found);
-}
-
 /// Statements of which only the head was understood.
 fn whole(kind: Kind, words: Words<'_>) -> Option<Refusal> {
     let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span(index), text));
@@ -196,7 +205,7 @@ fn whole(kind: Kind, words: Words<'_>) -> Option<Refusal> {
         }
         Kind::TruncateTable if exists.is_some() => refuse(exists?, "TRUNCATE TABLE takes no IF EXISTS."),
         Kind::TruncateTable => {
-            let comma = words.outside().find(|index| words.punct(*index, b','))?;
+            let comma = words.find_punct(b',')?;
             refuse(comma, "TRUNCATE TABLE takes one table. Write a statement for each.")
         }
         Kind::RenameTable => {

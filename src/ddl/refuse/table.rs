@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use super::{Scene, partitions, rows};
 use crate::ddl::Refusal;
-use crate::ddl::ast::PartitionMethod;
-use crate::ddl::model::{Column, ColumnDefault, ColumnId, Key, KeyKind, Table, Visibility, same_name};
+use crate::ddl::ast::KeyType;
+use crate::ddl::model::{Column, ColumnDefault, ColumnId, Key, Table, Visibility, same_name};
 
 /// What is wrong with `after` and was not with `before`: what a table has lived with is no reason to refuse a change.
 pub(super) fn flaws(scene: &Scene<'_>, before: Option<&Table>, after: &Table, found: &mut Vec<Refusal>) {
@@ -61,8 +61,7 @@ fn counter(table: &Table, flaws: &mut Vec<String>) {
     let leads = |key: &Key| {
         let place = key.parts.iter().position(|part| part.column == counter.id);
         // The other engines count within the columns before it.
-        place.is_some_and(|place| place == 0 || !table.is_innodb())
-            && matches!(key.kind, KeyKind::Primary | KeyKind::Unique | KeyKind::Index)
+        place.is_some_and(|place| place == 0 || !table.is_innodb()) && key.kind.is_ordinary()
     };
     if !table.keys.iter().any(leads) {
         flaws.push(format!(
@@ -76,7 +75,7 @@ fn counter(table: &Table, flaws: &mut Vec<String>) {
 /// A table whose first INSERT crashes the server, and in a cluster every server (measured on 10.11.19 and 11.8.9; no issue is known).
 fn deadly(table: &Table, flaws: &mut Vec<String>) {
     let mut before = table.columns.iter().take_while(|column| !same_name(&column.name, "FTS_DOC_ID"));
-    let fulltext = table.is_innodb() && table.keys.iter().any(|key| key.kind == KeyKind::Fulltext);
+    let fulltext = table.is_innodb() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext);
     if let Some(column) = before.find(|column| column.is_virtual()).filter(|_| fulltext)
         && table.column("FTS_DOC_ID").is_some()
     {
@@ -89,11 +88,11 @@ fn deadly(table: &Table, flaws: &mut Vec<String>) {
 }
 
 fn keys(table: &Table, flaws: &mut Vec<String>) {
-    if table.keys.iter().filter(|key| key.kind == KeyKind::Primary).count() > 1 {
+    if table.keys.iter().filter(|key| key.kind == KeyType::Primary).count() > 1 {
         flaws.push("There is a primary key already. DROP PRIMARY KEY in the same statement makes room.".to_owned());
     }
     let mut names = HashSet::new();
-    for key in table.keys.iter().filter(|key| key.kind != KeyKind::Primary) {
+    for key in table.keys.iter().filter(|key| key.kind != KeyType::Primary) {
         if !names.insert(key.name.to_lowercase()) {
             flaws.push(format!("There would be two keys `{}`.", key.name));
         }
@@ -145,9 +144,7 @@ fn readers(before: &Table, table: &Table, flaws: &mut Vec<String>) {
         }
     }
     // Without columns KEY goes by the primary key, whatever that is.
-    let follows =
-        |method: &PartitionMethod| matches!(method, PartitionMethod::Key { columns, .. } if columns.is_empty());
-    if let Some(by) = table.partitioning.as_ref().filter(|by| !follows(&by.method))
+    if let Some(by) = table.partitioning.as_ref().filter(|by| !by.method.is_by_primary_key())
         && let Some(missing) = by.columns.iter().chain(&by.subpartition_columns).find_map(|id| gone(*id))
     {
         flaws.push(format!(
@@ -164,14 +161,14 @@ fn partitioned(table: &Table, flaws: &mut Vec<String>) {
     }
     let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.as_str());
     flaws.extend(partitions::unfit(by, table));
-    let unique = |key: &&Key| matches!(key.kind, KeyKind::Primary | KeyKind::Unique) && !key.long_hash;
+    let unique = |key: &&Key| key.kind.is_unique() && !key.long_hash;
     for key in table.keys.iter().filter(unique) {
-        let lacks = |id: &&ColumnId| !key.parts.iter().any(|part| part.column == **id);
+        let lacks = |id: &&ColumnId| !key.has_column(**id);
         if let Some(missing) =
             by.columns.iter().chain(&by.subpartition_columns).filter(|id| name(id).is_some()).find(lacks).and_then(name)
         {
             let what = match key.kind {
-                KeyKind::Primary => "The primary key".to_owned(),
+                KeyType::Primary => "The primary key".to_owned(),
                 _ => format!("The unique key `{}`", key.name),
             };
             flaws.push(format!(
@@ -184,7 +181,7 @@ fn partitioned(table: &Table, flaws: &mut Vec<String>) {
 fn engine(table: &Table, flaws: &mut Vec<String>) {
     let large = |column: &&Column| {
         let base = &column.data_type.base;
-        base.is_text() || base.is_blob() || base.is_geometry()
+        base.is_text_or_blob() || base.is_geometry()
     };
     if table.options.engine == "MEMORY"
         && let Some(column) = table.columns.iter().find(large)

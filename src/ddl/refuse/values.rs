@@ -3,8 +3,9 @@
 
 use std::net::Ipv6Addr;
 
-use super::super::model::{BaseType, ColumnType};
+use super::super::model::ColumnType;
 use crate::ddl::ServerProfile;
+use crate::ddl::ast::BaseType;
 use crate::sql::{ServerVersion, TokenKind, tokens, unquote};
 
 /// What a literal says.
@@ -58,7 +59,7 @@ pub(super) fn misfits(data_type: &ColumnType, written: &str, profile: &ServerPro
     let is = |wrong: fn(&str) -> bool| matches!(&literal, Literal::Text(text) if wrong(text));
     match &data_type.base {
         B::TinyInt | B::SmallInt | B::MediumInt | B::Int | B::BigInt => number_misfits(&literal, |number, exact| {
-            let (least, most) = range(data_type);
+            let (least, most) = data_type.integer_range();
             data_type.unsigned && number < 0.0
                 || match exact {
                     Some(exact) => exact < least || exact > most,
@@ -96,9 +97,7 @@ pub(super) fn misfits(data_type: &ColumnType, written: &str, profile: &ServerPro
             members_misfit(
                 &literal,
                 data_type,
-                |text| {
-                    if text.is_empty() { Vec::new() } else { text.split(',').collect() }
-                },
+                |text| if text.is_empty() { Vec::new() } else { text.split(',').collect() },
             )
         }
         B::Date | B::DateTime | B::Timestamp => match &literal {
@@ -142,18 +141,6 @@ fn number_misfits(literal: &Literal, wrong: impl Fn(f64, Option<i128>) -> bool) 
         Ok(number) if text.bytes().all(looks) => wrong(number, text.parse().ok()),
         _ => true,
     }
-}
-
-/// The least and the greatest value of an integer type.
-fn range(data_type: &ColumnType) -> (i128, i128) {
-    let bits = match data_type.base {
-        BaseType::TinyInt => 8,
-        BaseType::SmallInt => 16,
-        BaseType::MediumInt => 24,
-        BaseType::Int => 32,
-        _ => 64,
-    };
-    if data_type.unsigned { (0, (1 << bits) - 1) } else { (-(1 << (bits - 1)), (1 << (bits - 1)) - 1) }
 }
 
 /// A string counts as its bytes: '1' is 49.

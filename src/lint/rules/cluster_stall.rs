@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use foldhash::HashSet;
 
-use crate::ddl::ast::{AlterTable, Body, Clause, ColumnDef, Ident, LockWait, Operation, TypeName};
+use crate::ddl::ast::{AlterTable, BaseType, Body, Clause, ColumnDef, Ident, LockWait, Operation};
 use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
 use crate::lint::clauses::names_charset;
@@ -195,9 +195,9 @@ fn may_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink
 
 /// Whether two types are different ones among those that no server turns into each other without a copy. `old` is named as in
 /// information_schema.
-fn is_stored_differently(old: &str, new: &TypeName) -> bool {
-    use TypeName as T;
-    const TYPES: &[(&str, TypeName)] = &[
+fn is_stored_differently(old: &str, new: &BaseType) -> bool {
+    use BaseType as T;
+    const TYPES: &[(&str, BaseType)] = &[
         ("tinyint", T::TinyInt),
         ("smallint", T::SmallInt),
         ("int", T::Int),
@@ -246,8 +246,8 @@ pub(super) fn or_copies(file: &ParsedFile<'_>, unit: &Unit<'_>) -> String {
 fn likely(old: &Ident, column: &ColumnDef) -> Severity {
     // As a rule a VARCHAR is redefined to make it longer. That is cheap where its length is kept in one byte before and after.
     let bytes = match column.data_type.name {
-        TypeName::VarChar => column.data_type.length.map(|length| length.saturating_mul(4)),
-        TypeName::VarBinary => column.data_type.length,
+        BaseType::VarChar => column.data_type.length.map(|length| length.saturating_mul(4)),
+        BaseType::VarBinary => column.data_type.length,
         _ => None,
     };
     let longer = bytes.is_some_and(|bytes| bytes <= 255) && !names_charset(column);

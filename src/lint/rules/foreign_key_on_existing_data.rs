@@ -134,7 +134,7 @@ fn is_plain_column(operation: &Operation) -> bool {
 fn is_plain_key(operation: &Operation) -> bool {
     match operation {
         Operation::AddForeignKey(_) => true,
-        Operation::AddKey(key) => key.key_type == KeyType::Plain,
+        Operation::AddKey(key) => key.key_type == KeyType::Index,
         _ => false,
     }
 }

@@ -3,7 +3,7 @@
 use foldhash::HashSet;
 
 use crate::ddl::Algorithm;
-use crate::ddl::ast::{Kind, Operation, PartitionOp, TypeName};
+use crate::ddl::ast::{Kind, Operation, PartitionOp};
 use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
@@ -62,7 +62,7 @@ fn meets(bug: &str, file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
             matches!(cost.algorithm, Algorithm::Nocopy | Algorithm::Inplace) && kind == Kind::AlterTable
         }),
         "MDEV-33214" => {
-            let adds_text = |op: &Operation| matches!(op, Operation::AddColumn { column, .. } if column.data_type.name == TypeName::VarChar);
+            let adds_text = |op: &Operation| matches!(op, Operation::AddColumn { column, .. } if column.data_type.name == BaseType::VarChar);
             let guarded = unit.alter().is_some_and(|alter| alter.algorithm.as_deref() == Some("INSTANT"));
             operation(adds_text) && !guarded && unit.before.as_ref().is_some_and(|table| may_fill_a_page(table))
         }

@@ -1,7 +1,7 @@
 //! Tables without a primary key.
 
 use crate::ddl::ast::{AlterTable, Body, ColumnKey, CreateTable, KeyType, Operation};
-use crate::ddl::model::{KeyKind, Table};
+use crate::ddl::model::Table;
 use crate::lint::clauses::may_give_key;
 use crate::lint::dml::names_a_version;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
@@ -47,8 +47,8 @@ fn dropped(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mu
     let Some(clause) = alter.clauses.iter().find(|clause| drops(&clause.operation)) else { return };
     let keyed = |table: &Table| {
         table.keys.iter().any(|key| match key.kind {
-            KeyKind::Primary => true,
-            KeyKind::Unique => {
+            KeyType::Primary => true,
+            KeyType::Unique => {
                 let mut columns = key.parts.iter().map(|part| table.column_by_id(part.column));
                 columns.all(|column| column.is_some_and(|column| !column.nullable))
             }
@@ -81,7 +81,7 @@ fn identifies_rows(create: &CreateTable) -> bool {
     let in_column = create.columns.iter().any(|column| match column.key {
         Some(ColumnKey::Primary) => true,
         Some(ColumnKey::Unique) => column.nullable == Some(false) || column.auto_increment,
-        None => column.data_type.name == crate::ddl::ast::TypeName::Serial,
+        None => column.data_type.name == crate::ddl::ast::BaseType::Serial,
     });
     in_column
         || create.keys.iter().any(|key| match key.key_type {

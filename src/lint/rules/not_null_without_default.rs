@@ -1,6 +1,6 @@
 //! ADD COLUMN .. NOT NULL without a default.
 
-use crate::ddl::ast::{AlterTable, Clause, ColumnDef, Operation, TypeName};
+use crate::ddl::ast::{AlterTable, BaseType, Clause, ColumnDef, Operation};
 use crate::lint::unit::quoted;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
@@ -60,8 +60,8 @@ pub(super) fn unknown_to_application<'c>(
         || column.row_start
         || column.row_end
         // An ENUM gets its first member, also under a strict sql_mode (measured on 10.11.19).
-        || matches!(column.data_type.name, TypeName::Serial | TypeName::Enum)
-        || column.on_update.is_some() && column.data_type.name == TypeName::Timestamp;
+        || matches!(column.data_type.name, BaseType::Serial | BaseType::Enum)
+        || column.on_update.is_some() && column.data_type.name == BaseType::Timestamp;
     // An application that has written the column before writes it still.
     let again = || {
         file.column_before(unit, NameChange::DropsColumn, &alter.table, &column.name.value)

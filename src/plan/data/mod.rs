@@ -17,7 +17,7 @@ use crate::ddl::ast::{
     Body, CheckDef, ColumnDef, DefaultValue, Expr, KeyDef, KeyType, ObjectName, Operation, PartitionOp, References,
     Statement,
 };
-use crate::ddl::model::{Applied, ColumnId, KeyKind, KeyPart, Table};
+use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
 use crate::plan::beyond_reading;
 use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
@@ -258,7 +258,7 @@ impl Questions<'_> {
             types.is_some_and(|(old, new)| !source::leaves_distinct(old, new))
         };
         let kept = after.keys.iter().filter(|key| {
-            matches!(key.kind, KeyKind::Primary | KeyKind::Unique)
+            matches!(key.kind, KeyType::Primary | KeyType::Unique)
                 && key.without_overlaps.is_none()
                 && before.keys.iter().any(|old| old.id == key.id)
                 && key.parts.iter().any(converted)
@@ -279,7 +279,7 @@ impl Questions<'_> {
     fn documents(&self, before: &Table, after: &Table) -> Option<DataCheck> {
         const NUMBER: &str = "FTS_DOC_ID";
         let counted = |table: &Table| {
-            table.column(NUMBER).is_some() && table.keys.iter().any(|key| key.kind == KeyKind::Fulltext)
+            table.column(NUMBER).is_some() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext)
         };
         (after.is_innodb() && counted(after) && !counted(before)).then(|| self.agreeing(&[quote(NUMBER)], &[NUMBER]))?
     }
@@ -382,7 +382,7 @@ pub(crate) fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) ->
         })
     };
     before.keys.iter().any(|old| {
-        matches!(old.kind, KeyKind::Primary | KeyKind::Unique)
+        matches!(old.kind, KeyType::Primary | KeyType::Unique)
             && old.without_overlaps.is_none()
             && old.parts.iter().all(covers)
     })

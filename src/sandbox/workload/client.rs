@@ -13,7 +13,7 @@ use super::{Profile, Shared};
 const AFTER_A_FAILED_LOGIN: Duration = Duration::from_millis(50);
 
 /// What came of a statement.
-enum Came {
+enum Delivery {
     Ok,
     /// The server answered with an error: the statement did nothing, the connection is good.
     Refused,
@@ -86,7 +86,7 @@ impl Client<'_> {
             )),
             _ => None,
         };
-        if !matches!(self.send(Kind::Read, &read).await, Came::Ok) {
+        if !matches!(self.send(Kind::Read, &read).await, Delivery::Ok) {
             return;
         }
         match change {
@@ -122,7 +122,7 @@ impl Client<'_> {
         ];
         self.last = number;
         for step in &steps {
-            if !matches!(self.send(Kind::Step, step).await, Came::Ok) {
+            if !matches!(self.send(Kind::Step, step).await, Delivery::Ok) {
                 // The server has rolled back, or the connection is gone and the server will.
                 if self.conn.is_some() {
                     self.send(Kind::Step, "rollback").await;
@@ -131,9 +131,9 @@ impl Client<'_> {
             }
         }
         match self.send(Kind::Write, "commit").await {
-            Came::Ok => self.shared.with(|state| state.ledger.acknowledge(client, number)),
-            Came::Refused => {}
-            Came::Broken => self.shared.with(|state| state.ledger.cannot_tell(client, number)),
+            Delivery::Ok => self.shared.with(|state| state.ledger.acknowledge(client, number)),
+            Delivery::Refused => {}
+            Delivery::Broken => self.shared.with(|state| state.ledger.note_unknown(client, number)),
         }
     }
 
@@ -150,26 +150,26 @@ impl Client<'_> {
         self.conn.is_some()
     }
 
-    async fn send(&mut self, kind: Kind, sql: &str) -> Came {
-        let Some(conn) = self.conn.as_mut() else { return Came::Broken };
+    async fn send(&mut self, kind: Kind, sql: &str) -> Delivery {
+        let Some(conn) = self.conn.as_mut() else { return Delivery::Broken };
         let (start, began) = (self.shared.started.elapsed(), Instant::now());
         let outcome = timeout(self.profile.patience, conn.query_drop(sql)).await;
         let latency = began.elapsed();
-        let (came, error) = match outcome {
-            Ok(Ok(())) => (Came::Ok, None),
+        let (delivery, error) = match outcome {
+            Ok(Ok(())) => (Delivery::Ok, None),
             // COMMIT itself failed (ER_ERROR_DURING_COMMIT): the node had lost the others, and they may have the transaction.
             Ok(Err(mysql_async::Error::Server(error))) if error.code == 1180 => {
-                (Came::Broken, Some(describe(&mysql_async::Error::Server(error))))
+                (Delivery::Broken, Some(describe(&mysql_async::Error::Server(error))))
             }
-            Ok(Err(error @ mysql_async::Error::Server(_))) => (Came::Refused, Some(describe(&error))),
-            Ok(Err(error)) => (Came::Broken, Some(describe(&error))),
-            Err(_) => (Came::Broken, Some("no answer in time".into())),
+            Ok(Err(error @ mysql_async::Error::Server(_))) => (Delivery::Refused, Some(describe(&error))),
+            Ok(Err(error)) => (Delivery::Broken, Some(describe(&error))),
+            Err(_) => (Delivery::Broken, Some("no answer in time".into())),
         };
-        if matches!(came, Came::Broken) {
+        if matches!(delivery, Delivery::Broken) {
             self.conn = None;
         }
         self.record(kind, start, latency, error);
-        came
+        delivery
     }
 
     fn record(&self, kind: Kind, start: Duration, latency: Duration, error: Option<String>) {

@@ -1,6 +1,6 @@
 //! Which writes were acknowledged, and whether the cluster still has them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mysql_async::prelude::Queryable;
 
@@ -10,9 +10,9 @@ use super::super::error::Error;
 /// The numbers that each client wrote into the table `ledger`, by what became of them.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
-    acknowledged: BTreeMap<u32, BTreeSet<u64>>,
+    acknowledged: BTreeSet<(u32, u64)>,
     /// The connection broke while the answer was awaited: the row may be there or not.
-    unknown: BTreeMap<u32, BTreeSet<u64>>,
+    unknown: BTreeSet<(u32, u64)>,
 }
 
 /// What a node's `ledger` lacks or has too much of, as (client, number).
@@ -33,16 +33,16 @@ impl Losses {
 
 impl Ledger {
     pub(super) fn acknowledge(&mut self, client: u32, number: u64) {
-        self.acknowledged.entry(client).or_default().insert(number);
+        self.acknowledged.insert((client, number));
     }
 
-    pub(super) fn cannot_tell(&mut self, client: u32, number: u64) {
-        self.unknown.entry(client).or_default().insert(number);
+    pub(super) fn note_unknown(&mut self, client: u32, number: u64) {
+        self.unknown.insert((client, number));
     }
 
     /// How many writes were acknowledged.
     pub fn acknowledged(&self) -> usize {
-        self.acknowledged.values().map(BTreeSet::len).sum()
+        self.acknowledged.len()
     }
 
     /// Holds what a node has in `database`.`ledger` against what was acknowledged to the clients.
@@ -50,7 +50,7 @@ impl Ledger {
     /// # Errors
     /// The node cannot be asked.
     pub async fn check(&self, node: &Node, database: &str) -> Result<Losses, Error> {
-        let sql = |source| Error::Sql { node: node.name().into(), source };
+        let sql = |source| node.sql_error(source);
         let mut conn = node.connect().await?;
         // Read what the cluster has, not what this node has got to applying.
         conn.query_drop("set wsrep_sync_wait = 1").await.map_err(sql)?;
@@ -62,10 +62,7 @@ impl Ledger {
 
     fn compare(&self, rows: impl IntoIterator<Item = (u32, u64)>) -> Losses {
         let there: BTreeSet<(u32, u64)> = rows.into_iter().collect();
-        let all = |of: &BTreeMap<u32, BTreeSet<u64>>| -> BTreeSet<(u32, u64)> {
-            of.iter().flat_map(|(client, numbers)| numbers.iter().map(|number| (*client, *number))).collect()
-        };
-        let (acknowledged, unknown) = (all(&self.acknowledged), all(&self.unknown));
+        let Self { acknowledged, unknown } = self;
         Losses {
             lost: acknowledged.difference(&there).copied().collect(),
             ghosts: there.iter().filter(|row| !acknowledged.contains(row) && !unknown.contains(row)).copied().collect(),
@@ -82,7 +79,7 @@ mod tests {
         let mut ledger = Ledger::default();
         ledger.acknowledge(1, 1);
         ledger.acknowledge(1, 2);
-        ledger.cannot_tell(2, 1);
+        ledger.note_unknown(2, 1);
         assert_eq!(ledger.acknowledged(), 2);
         assert!(ledger.compare([(1, 1), (1, 2)]).is_none());
         assert!(ledger.compare([(1, 1), (1, 2), (2, 1)]).is_none());

@@ -57,7 +57,7 @@ impl Default for Profile {
     }
 }
 
-/// Clients at work, on a thread of their own so that whatever else this process does disturbs them little.
+/// Running clients, on a thread of their own so that whatever else this process does disturbs them little.
 #[derive(Debug)]
 pub struct Workload {
     shared: Arc<Shared>,

@@ -43,7 +43,7 @@ pub async fn prepare(sandbox: &Sandbox, database: &str, clients: u32) -> Result<
         ),
         format!("insert into `{database}`.accounts select seq - 1, 0, now(3) from seq_1_to_{}", clients.max(1)),
     ] {
-        conn.query_drop(statement).await.map_err(|source| Error::Sql { node: node.name().into(), source })?;
+        conn.query_drop(statement).await.map_err(|source| node.sql_error(source))?;
     }
     let _ = conn.disconnect().await;
     applied(sandbox).await
@@ -57,9 +57,7 @@ pub async fn prepare(sandbox: &Sandbox, database: &str, clients: u32) -> Result<
 pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: impl FnMut(u64)) -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     let mut conn = node.connect().await?;
-    conn.query_drop(format!("use `{database}`"))
-        .await
-        .map_err(|source| Error::Sql { node: node.name().into(), source })?;
+    conn.query_drop(format!("use `{database}`")).await.map_err(|source| node.sql_error(source))?;
     let mut done = 0;
     while done < rows {
         let next = (done + CHUNK).min(rows);
@@ -71,7 +69,7 @@ pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: im
              from seq_{}_to_{next}",
             done + 1
         );
-        conn.query_drop(sql).await.map_err(|source| Error::Sql { node: node.name().into(), source })?;
+        conn.query_drop(sql).await.map_err(|source| node.sql_error(source))?;
         done = next;
         progress(done);
     }

@@ -3,10 +3,10 @@
 use super::derive::{does_something, only_renames_or_switches};
 use super::keys::clustered_key;
 use super::{Change, places_by_value, plain_text, redefines, seen};
-use crate::ddl::ast::{ColumnDef, GeneratedKind, Ident, Operation, TypeName};
+use crate::ddl::ast::{BaseType, GeneratedKind, Ident, Operation};
 use crate::ddl::classify::types::{self, TypeChange};
 use crate::ddl::knowledge::{Fact, Known, gives_one_value};
-use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, Generated, Key, KeyKind, Table};
+use crate::ddl::model::{Column, ColumnDefault, ColumnId, Generated, Key, Table};
 use crate::ddl::profile::ServerProfile;
 
 pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
@@ -84,7 +84,7 @@ fn added_default(known: &mut Known, profile: &ServerProfile, column: &Column) {
 /// Whether no time or number is too long for the type.
 fn takes_any(base: &BaseType) -> bool {
     use BaseType::{Date, DateTime, Double, Float, Time, Timestamp, Year};
-    matches!(base, Date | DateTime | Time | Timestamp | Year | Float | Double) || base.is_text() || base.is_blob()
+    matches!(base, Date | DateTime | Time | Timestamp | Year | Float | Double) || base.is_text_or_blob()
 }
 
 fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
@@ -113,8 +113,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
             known.insert_if(old.generated.as_ref().is_some_and(kept), Fact::ChangesStoredExpression);
         }
         _ if old.is_virtual() && new.is_virtual() => known.insert(Fact::ChangesVirtualType),
-        TypeChange::InEngine => known.insert(Fact::ChangesStoredType),
-        TypeChange::Stored => known.insert(Fact::ChangesStoredType),
+        TypeChange::InEngine | TypeChange::Stored => known.insert(Fact::ChangesStoredType),
     }
     let doubtful = old.maybe_nullable && new.nullable;
     if doubtful && !change.refuses_more() {
@@ -130,10 +129,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
             known.insert(Fact::DropsNotNull);
             let clustered = clustered_key(before);
             known.insert_if(clustered.is_some() && clustered_key(after).is_none(), Fact::DropsNotNullOfKey);
-            known.insert_if(
-                clustered.is_some_and(|key| key.parts.iter().any(|part| part.column == old.id)),
-                Fact::DropsNotNullOfClustered,
-            );
+            known.insert_if(clustered.is_some_and(|key| key.has_column(old.id)), Fact::DropsNotNullOfClustered);
         }
     }
     // Where NOT NULL was not written, the column may be nullable all the same, and NOT NULL may be new to it.
@@ -152,10 +148,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
             }
             _ => false,
         };
-        let unique = |key: &&Key| {
-            matches!(key.kind, KeyKind::Primary | KeyKind::Unique)
-                && key.parts.iter().all(|part| untouched(part.column))
-        };
+        let unique = |key: &&Key| key.kind.is_unique() && key.parts.iter().all(|part| untouched(part.column));
         let finds_rows = before.keys.iter().any(|key| unique(&key)) || change.profile.has_mode("NO_AUTO_VALUE_ON_ZERO");
         known.insert_if(!finds_rows, Fact::GainsAutoIncrementOfKey);
     }
@@ -171,7 +164,9 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
 
 /// Whether the values of a generated column are kept, or rows are found by them.
 fn is_kept(table: &Table, column: &Column, by: &Generated) -> bool {
-    by.kind == GeneratedKind::Stored || in_key(table, column) || places_by_value(table, column.id)
+    by.kind == GeneratedKind::Stored
+        || table.keys.iter().any(|key| key.has_column(column.id))
+        || places_by_value(table, column.id)
 }
 
 /// Whether values of the column are kept that were computed from another one's default.
@@ -213,11 +208,6 @@ fn redefines_any(change: &Change<'_>) -> bool {
     redefined && defined || altered && named
 }
 
-/// Whether a key holds the column.
-fn in_key(table: &Table, column: &Column) -> bool {
-    table.keys.iter().any(|key| key.parts.iter().any(|part| part.column == column.id))
-}
-
 /// Whether the server takes the column for JSON: it does so by a check of the column's own, whatever the type.
 fn was_json(table: &Table, column: &Column) -> bool {
     let reads = || format!("json_valid({})", column.name.to_lowercase());
@@ -226,16 +216,9 @@ fn was_json(table: &Table, column: &Column) -> bool {
 
 /// Whether it still does after the statement. What MODIFY and CHANGE define is JSON only where it is called so.
 fn stays_json(change: &Change<'_>, old: &Column) -> bool {
-    let is_json = |definition: &ColumnDef| definition.data_type.name == TypeName::Json;
-    let named = |name: &str| name.eq_ignore_ascii_case(&old.name);
-    change
-        .operations
-        .iter()
-        .rev()
-        .find_map(|operation| match operation {
-            Operation::ModifyColumn { column, .. } if named(&column.name.value) => Some(is_json(column)),
-            Operation::ChangeColumn { old, column, .. } if named(&old.value) => Some(is_json(column)),
-            _ => None,
-        })
-        .unwrap_or_else(|| was_json(change.before, old))
+    let mut redefined = change.operations.iter().filter_map(|operation| operation.redefined());
+    match redefined.rfind(|(name, _)| name.value.eq_ignore_ascii_case(&old.name)) {
+        Some((_, definition)) => definition.data_type.name == BaseType::Json,
+        None => was_json(change.before, old),
+    }
 }

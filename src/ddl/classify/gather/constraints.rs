@@ -1,7 +1,7 @@
 //! What becomes of foreign keys, checks, periods and system versioning.
 
 use super::Change;
-use crate::ddl::ast::{GeneratedKind, Operation, ReferentialAction};
+use crate::ddl::ast::{GeneratedKind, Operation};
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnId, ForeignKey, Table};
 
@@ -11,10 +11,10 @@ pub(super) fn constraints(known: &mut Known, change: &Change<'_>) {
         a.foreign_keys.iter().any(|key| !b.foreign_keys.iter().any(|other| own_name(b, other) == own_name(a, key)))
     };
     // What is dropped and added under one name is added too.
-    let added = change.operations.iter().any(|operation| match operation {
-        Operation::AddForeignKey(key) => !key.if_not_exists,
-        _ => false,
-    });
+    let added = change
+        .operations
+        .iter()
+        .any(|operation| matches!(operation, Operation::AddForeignKey(key) if !key.if_not_exists));
     known.insert_if(foreign(after, before) || (added && before.is_innodb()), Fact::AddsForeignKey);
     known.insert_if(foreign(before, after), Fact::DropsForeignKey);
     let virtual_columns = after.foreign_keys.iter().any(|key| {
@@ -22,18 +22,12 @@ pub(super) fn constraints(known: &mut Known, change: &Change<'_>) {
             && key.columns.iter().any(|id| after.column_by_id(*id).is_some_and(Column::is_virtual))
     });
     known.insert_if(virtual_columns, Fact::AddsForeignKeyOnVirtual);
-    let acts = |action: ReferentialAction| {
-        matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault)
-    };
     let computed_from = |id: &ColumnId| {
         after.columns.iter().any(|column| {
             column.generated.as_ref().is_some_and(|by| by.kind == GeneratedKind::Stored && by.columns.contains(id))
         })
     };
-    let on_base = after
-        .foreign_keys
-        .iter()
-        .any(|key| (acts(key.on_delete) || acts(key.on_update)) && key.columns.iter().any(computed_from));
+    let on_base = after.foreign_keys.iter().any(|key| key.cascades() && key.columns.iter().any(computed_from));
     known.insert_if(on_base && known.holds(Fact::AddsForeignKey), Fact::AddsForeignKeyOnStoredBase);
     let check = |a: &Table, b: &Table| {
         a.checks.iter().any(|one| {
@@ -41,10 +35,10 @@ pub(super) fn constraints(known: &mut Known, change: &Change<'_>) {
                 && !b.checks.iter().any(|other| other.column.is_none() && other.name.eq_ignore_ascii_case(&one.name))
         })
     };
-    let added = change.operations.iter().any(|operation| match operation {
-        Operation::AddCheck(check) => !check.if_not_exists,
-        _ => false,
-    });
+    let added = change
+        .operations
+        .iter()
+        .any(|operation| matches!(operation, Operation::AddCheck(check) if !check.if_not_exists));
     known.insert_if(check(after, before) || added, Fact::AddsCheck);
     known.insert_if(check(before, after), Fact::DropsCheck);
     let periods =

@@ -1,9 +1,8 @@
 //! What follows from the other facts.
 
 use super::Change;
-use crate::ddl::ast::Operation;
+use crate::ddl::ast::{KeyType, Operation};
 use crate::ddl::knowledge::{Fact, Known};
-use crate::ddl::model::KeyKind;
 
 /// Whether nothing but RENAME, or ENABLE or DISABLE KEYS, is left once IF [NOT] EXISTS has been looked at.
 pub(super) fn only_renames_or_switches(change: &Change<'_>) -> bool {
@@ -113,5 +112,5 @@ fn drops_unique(change: &Change<'_>) -> bool {
         .before
         .keys
         .iter()
-        .any(|key| key.kind == KeyKind::Unique && !key.long_hash && change.after.key(&key.name).is_none())
+        .any(|key| key.kind == KeyType::Unique && !key.long_hash && change.after.key(&key.name).is_none())
 }

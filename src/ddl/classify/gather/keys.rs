@@ -1,21 +1,19 @@
 //! What becomes of the keys.
 
 use super::Change;
-use super::said::places_by_primary_key;
-use crate::ddl::ast::PartitionMethod;
+use super::clauses::places_by_primary_key;
+use crate::ddl::ast::{BaseType, KeyType};
 use crate::ddl::classify::types;
 use crate::ddl::knowledge::{Fact, Known};
-use crate::ddl::model::{BaseType, Column, ColumnId, Key, KeyKind, KeyPart, Table};
+use crate::ddl::model::{Column, ColumnId, Key, KeyPart, Table};
 
 /// Whether a key on the whole column would be too long, so that the server makes it one on a beginning.
 fn over_limit(change: &Change<'_>, column: &Column) -> bool {
     let format = change.before.row_format(&change.profile.settings);
     let limit =
         if format.eq_ignore_ascii_case("COMPACT") || format.eq_ignore_ascii_case("REDUNDANT") { 767 } else { 3072 };
-    let each =
-        if column.data_type.base.has_charset() { types::max_bytes(column.data_type.charset.as_deref()) } else { 1 };
     matches!(column.data_type.base, BaseType::VarChar | BaseType::VarBinary)
-        && column.data_type.length.is_some_and(|length| length * each > limit)
+        && types::capacity(&column.data_type).1 > limit
 }
 
 /// How far two keys are the same to the server, their names left out. IGNORED is no part of it.
@@ -35,11 +33,10 @@ enum Likeness {
 ///
 /// Sources: compare_keys_but_name() and merge() in sql/sql_table.cc, ha_innobase::compare_key_parts(); measured.
 fn likeness(change: &Change<'_>, old: &Key, new: &Key) -> Likeness {
-    let clusters = |table: &Table, key: &Key| table.clustered_key().is_some_and(|clustered| clustered.id == key.id);
     let doubtful = |part: &KeyPart| change.before.column_by_id(part.column).is_some_and(|column| column.maybe_nullable);
     let same_kind = old.kind == new.kind
         // The key that stands for a primary key is another one as soon as it no longer does.
-        && (clusters(change.before, old) == clusters(change.after, new) || old.parts.iter().any(doubtful))
+        && (change.before.is_clustered_by(old) == change.after.is_clustered_by(new) || old.parts.iter().any(doubtful))
         && old.parts.len() == new.parts.len()
         && old.long_hash == new.long_hash
         && old.generated_for_fk == new.generated_for_fk
@@ -93,19 +90,17 @@ fn same_part(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
 
 /// How many characters, or bytes, of a column a key holds; `None` where the type has no length.
 fn held(column: &Column, part: &KeyPart) -> Option<u64> {
-    let sized =
-        matches!(column.data_type.base, BaseType::Char | BaseType::VarChar | BaseType::Binary | BaseType::VarBinary);
-    part.prefix.or(column.data_type.length.filter(|_| sized))
+    part.prefix.or(column.data_type.length.filter(|_| column.data_type.base.is_sized_string()))
 }
 
 /// The key that rows are clustered by. A unique key over a blob, text or geometry never is: it holds beginnings only.
 pub(super) fn clustered_key(table: &Table) -> Option<&Key> {
     table.clustered_key().filter(|key| {
-        key.kind == KeyKind::Primary
+        key.kind == KeyType::Primary
             || key.parts.iter().all(|part| {
                 table.column_by_id(part.column).is_some_and(|column| {
                     let base = &column.data_type.base;
-                    !base.is_text() && !base.is_blob() && !base.is_geometry() && !column.is_virtual()
+                    !base.is_text_or_blob() && !base.is_geometry() && !column.is_virtual()
                 })
             })
     })
@@ -147,13 +142,13 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
             // The columns of a period come after those that are named.
             a.parts == b.parts
                 && a.without_overlaps == b.without_overlaps
-                && (a.kind, b.kind) != (KeyKind::Primary, KeyKind::Primary)
+                && (a.kind, b.kind) != (KeyType::Primary, KeyType::Primary)
         }
         _ => false,
     };
     // Then a primary key that becomes a unique one, or the other way round, is only renamed.
     let takes_over = |old: &Key, new: &Key| {
-        let as_unique = |key: &Key| Key { kind: KeyKind::Unique, ..key.clone() };
+        let as_unique = |key: &Key| Key { kind: KeyType::Unique, ..key.clone() };
         before.is_innodb()
             && same_order
             && (Some(old.id), Some(new.id)) == (clustered_before, clustered_after)
@@ -164,24 +159,17 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
     // up by name, so that a pair is used once.
     let mut renamed = Vec::new();
     added.retain(|new| {
-        let place = dropped.iter().position(|old| {
-            if takes_over(old, new) {
-                return true;
-            }
-            !matches!(new.kind, KeyKind::Primary | KeyKind::Fulltext)
+        let is_same = |old: &Key| {
+            !matches!(new.kind, KeyType::Primary | KeyType::Fulltext)
                 && likeness(change, old, new) == Likeness::Same
                 && !anew_for_foreign_key(change, old, new)
-        });
-        match place {
-            Some(place) => {
-                let old = dropped.remove(place);
-                // Other engines take RENAME KEY as metadata, but not a key that is dropped and added.
-                known.insert_if(!before.is_innodb() && old.id != new.id, Fact::DropsKey);
-                renamed.push(old);
-                false
-            }
-            None => true,
-        }
+        };
+        let Some(place) = dropped.iter().position(|old| takes_over(old, new) || is_same(old)) else { return true };
+        let old = dropped.remove(place);
+        // Other engines take RENAME KEY as metadata, but not a key that is dropped and added.
+        known.insert_if(!before.is_innodb() && old.id != new.id, Fact::DropsKey);
+        renamed.push(old);
+        false
     });
     known.insert_if(!renamed.is_empty(), Fact::RenamesKey);
     let renamed_column = |part: &KeyPart| {
@@ -189,10 +177,10 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
         name(before) != name(after)
     };
     known.insert_if(
-        renamed.iter().any(|key| key.kind == KeyKind::Unique && key.parts.iter().any(renamed_column)),
+        renamed.iter().any(|key| key.kind == KeyType::Unique && key.parts.iter().any(renamed_column)),
         Fact::RenamesKeyAndColumn,
     );
-    known.insert_if(renamed.iter().any(|key| key.kind == KeyKind::Vector), Fact::AddsVector);
+    known.insert_if(renamed.iter().any(|key| key.kind == KeyType::Vector), Fact::AddsVector);
     // It goes with the hidden virtual column in which the hash is kept.
     known.insert_if(dropped.iter().any(|key| key.long_hash), Fact::DropsVirtualColumn);
     for old in &dropped {
@@ -200,10 +188,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
         known.insert(if clustered { Fact::DropsClusteredKey } else { Fact::DropsKey });
     }
     let clustered_gone = !same_order && dropped.iter().any(|key| Some(key.id) == clustered_before);
-    let by_primary_key = before
-        .partitioning
-        .as_ref()
-        .is_some_and(|by| matches!(&by.method, PartitionMethod::Key { columns, .. } if columns.is_empty()));
+    let by_primary_key = before.partitioning.as_ref().is_some_and(|by| by.method.is_by_primary_key());
     let versioning_changes = before.versioning.is_some() != after.versioning.is_some();
     let order_changes = clustered_key(before).map(|key| &key.parts) != clustered_key(after).map(|key| &key.parts);
     let by_expression = before.partitioning.as_ref().is_some_and(|by| places_by_primary_key(&by.method));
@@ -235,26 +220,26 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
     let mut fulltext = 0;
     for new in added {
         match new.kind {
-            KeyKind::Primary if same_order => known.insert(Fact::AddsUniqueKey),
-            KeyKind::Primary => known.insert(Fact::AddsClusteredKey),
-            KeyKind::Unique if Some(new.id) == clustered_after && (clustered_before.is_none() || clustered_gone) => {
+            KeyType::Primary if same_order => known.insert(Fact::AddsUniqueKey),
+            KeyType::Primary => known.insert(Fact::AddsClusteredKey),
+            KeyType::Unique if Some(new.id) == clustered_after && (clustered_before.is_none() || clustered_gone) => {
                 known.insert(Fact::AddsClusteredKey);
             }
-            KeyKind::Unique if clustered_before.is_none() && whole_tiny_blobs(after, new) => {
+            KeyType::Unique if clustered_before.is_none() && whole_tiny_blobs(after, new) => {
                 known.insert(Fact::AddsClusteredKey)
             }
-            KeyKind::Unique => known.insert(Fact::AddsUniqueKey),
-            KeyKind::Index => known.insert(Fact::AddsPlainKey),
-            KeyKind::Fulltext => {
+            KeyType::Unique => known.insert(Fact::AddsUniqueKey),
+            KeyType::Index => known.insert(Fact::AddsPlainKey),
+            KeyType::Fulltext => {
                 fulltext += 1;
                 known.insert(Fact::AddsPlainKey);
                 known.insert(Fact::AddsFulltext);
             }
-            KeyKind::Spatial => {
+            KeyType::Spatial => {
                 known.insert(Fact::AddsPlainKey);
                 known.insert(Fact::AddsSpatial);
             }
-            KeyKind::Vector => known.insert(Fact::AddsVector),
+            KeyType::Vector => known.insert(Fact::AddsVector),
         }
         let on_new_virtual = new.parts.iter().any(|part| {
             before.column_by_id(part.column).is_none()

@@ -1,17 +1,17 @@
 //! From a table before and after, and the clauses in between, to the facts that the rules speak of.
 
+mod clauses;
 mod columns;
 mod constraints;
 mod derive;
 mod keys;
-mod said;
 mod state;
 mod text;
 
 pub(super) use columns::reads_defaults;
 pub(crate) use text::plain_text;
 
-use crate::ddl::ast::{Operation, PartitionMethod};
+use crate::ddl::ast::Operation;
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnId, Key, Table, Visibility};
 use crate::ddl::profile::{InstantColumns, ServerProfile};
@@ -37,7 +37,7 @@ impl Change<'_> {
 /// Facts for certain, from both tables.
 pub(super) fn gather(change: &Change<'_>) -> Known {
     let mut known = Known::default();
-    said::statement(&mut known, change.operations, Some(change.before));
+    clauses::statement(&mut known, change.operations, Some(change.before));
     known.insert_if(change.ignore, Fact::Ignores);
     profile(&mut known, change.profile);
     state::state(&mut known, change);
@@ -54,7 +54,7 @@ pub(super) fn gather(change: &Change<'_>) -> Known {
 /// Facts of the statement's text; without a table, all that cannot be excluded is possible.
 pub(super) fn gather_unknown(operations: &[&Operation], server: &ServerProfile, ignore: bool) -> Known {
     let mut known = Known::everything_possible();
-    said::statement(&mut known, operations, None);
+    clauses::statement(&mut known, operations, None);
     known.insert_if(ignore, Fact::Ignores);
     profile(&mut known, server);
     if known.holds(Fact::OnlyRenameOrKeys) {
@@ -63,9 +63,10 @@ pub(super) fn gather_unknown(operations: &[&Operation], server: &ServerProfile, 
         return known;
     }
     known.exclude(Fact::OnlyRenameOrKeys);
+    let names_engine =
+        |operation: &&Operation| matches!(operation, Operation::Option(option) if option.name == "engine");
     for fact in [Fact::OrdersRows, Fact::SwitchesKeys, Fact::ChangesEngine, Fact::Opaque, Fact::DemandsCopy] {
-        let engine_named =
-            fact == Fact::ChangesEngine && operations.iter().any(|op| said::option(op, "engine").is_some());
+        let engine_named = fact == Fact::ChangesEngine && operations.iter().any(names_engine);
         if !known.holds(fact) && !engine_named {
             known.exclude(fact);
         }
@@ -87,8 +88,7 @@ fn on_virtual(table: &Table, key: &Key) -> bool {
 /// there for what a generated column's new expression would move (measured).
 fn places_by_value(table: &Table, column: ColumnId) -> bool {
     table.partitioning.as_ref().is_some_and(|by| {
-        let by_expression =
-            matches!(by.method, PartitionMethod::Hash { .. } | PartitionMethod::Range(_) | PartitionMethod::List(_));
+        let by_expression = by.method.expression().is_some();
         let below_by_expression =
             by.subpartition.as_ref().is_some_and(|text| !text.trim_start_matches("LINEAR ").starts_with("KEY"));
         by_expression && by.columns.contains(&column)
@@ -102,9 +102,8 @@ fn seen(table: &Table) -> impl Iterator<Item = (usize, &Column)> {
 
 /// Whether MODIFY or CHANGE names the column.
 fn redefines(operations: &[&Operation], column: &str) -> bool {
-    operations.iter().any(|operation| match operation {
-        Operation::ModifyColumn { column: definition, .. } => definition.name.value.eq_ignore_ascii_case(column),
-        Operation::ChangeColumn { old, .. } => old.value.eq_ignore_ascii_case(column),
-        _ => false,
-    })
+    operations
+        .iter()
+        .filter_map(|operation| operation.redefined())
+        .any(|(old, _)| old.value.eq_ignore_ascii_case(column))
 }

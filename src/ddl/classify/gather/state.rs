@@ -1,9 +1,9 @@
 //! What the table is like, before and after.
 
 use super::{Change, on_virtual, places_by_value, seen};
-use crate::ddl::ast::{GeneratedKind, ReferentialAction};
+use crate::ddl::ast::{BaseType, GeneratedKind, KeyType};
 use crate::ddl::knowledge::{Fact, Known};
-use crate::ddl::model::{BaseType, Column, HiddenDocId, KeyKind, Table};
+use crate::ddl::model::{Column, ForeignKey, HiddenDocId, Table};
 
 /// Engines that change definitions in place, where that is all there is to change; others copy for everything. Source:
 /// `check_if_incompatible_data` of each engine; measured.
@@ -21,7 +21,7 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(engine("Aria") && before.partitioning.is_some(), Fact::PartitionedAria);
     known.insert_if(!IN_PLACE.iter().any(|name| engine(name)), Fact::EngineCopies);
     // A ROW_FORMAT=FIXED that cannot be had is printed as PAGE; such a table is copied whatever changes (measured).
-    let blobs = before.columns.iter().any(|column| column.data_type.base.is_text() || column.data_type.base.is_blob());
+    let blobs = before.columns.iter().any(|column| column.data_type.base.is_text_or_blob());
     if engine("Aria") && blobs && before.options.row_format.as_deref() == Some("PAGE") {
         known.allow(Fact::EngineCopies);
     }
@@ -33,8 +33,8 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(format.eq_ignore_ascii_case("REDUNDANT"), Fact::Redundant);
     known.insert_if(format.eq_ignore_ascii_case("COMPRESSED"), Fact::Compressed);
     known.insert_if(before.partitioning.is_some() || after.partitioning.is_some(), Fact::Partitioned);
-    let count = |table: &Table, kind: KeyKind| table.keys.iter().filter(|key| key.kind == kind).count();
-    let (fulltext_before, fulltext_after) = (count(before, KeyKind::Fulltext), count(after, KeyKind::Fulltext));
+    let count = |table: &Table, kind: KeyType| table.keys.iter().filter(|key| key.kind == kind).count();
+    let (fulltext_before, fulltext_after) = (count(before, KeyType::Fulltext), count(after, KeyType::Fulltext));
     known.insert_if(fulltext_before + fulltext_after > 0, Fact::Fulltext);
     known.insert_if(fulltext_after > 0, Fact::FulltextAfter);
     known.insert_if(fulltext_after > 1, Fact::ManyFulltextAfter);
@@ -55,8 +55,8 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     let hidden = (before.is_innodb() && fulltext_before > 0 && !doc_id(before)) || kept;
     known.insert_if(hidden && doc_id(after), Fact::ShowsFtsDocId);
     known.insert_if(before.temporary, Fact::Temporary);
-    known.insert_if(count(after, KeyKind::Spatial) > 0, Fact::SpatialAfter);
-    known.insert_if(count(before, KeyKind::Vector) + count(after, KeyKind::Vector) > 0, Fact::Vector);
+    known.insert_if(count(after, KeyType::Spatial) > 0, Fact::SpatialAfter);
+    known.insert_if(count(before, KeyType::Vector) + count(after, KeyType::Vector) > 0, Fact::Vector);
     known.insert_if(before.keys.iter().any(|key| on_virtual(before, key)), Fact::IndexedVirtual);
     known.insert_if(after.keys.iter().any(|key| on_virtual(after, key)), Fact::IndexedVirtualAfter);
     known.insert_if(after.keys.iter().any(|key| key.long_hash), Fact::HashKeyAfter);
@@ -67,13 +67,7 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     let transactional = |table: &Table| table.versioning.as_ref().is_some_and(|versioning| versioning.by_transaction);
     known.insert_if(transactional(before), Fact::VersionedByTransaction);
     known.insert_if(before.versioning.is_none() && transactional(after), Fact::AddsTransactionVersioning);
-    let cascades = |action: ReferentialAction| {
-        matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault)
-    };
-    known.insert_if(
-        before.foreign_keys.iter().any(|key| cascades(key.on_delete) || cascades(key.on_update)),
-        Fact::CascadingForeignKey,
-    );
+    known.insert_if(before.foreign_keys.iter().any(ForeignKey::cascades), Fact::CascadingForeignKey);
     known.insert_if(before.options.others.get("sequence").is_some_and(|value| value != "0"), Fact::Sequence);
 }
 

@@ -5,7 +5,7 @@ use crate::ddl::model::{Partition, Partitioning, Table};
 use crate::sql::{quote_name as quote, quote_text};
 
 /// The clause that leads back.
-pub(super) struct Clause {
+pub(super) struct UndoClause {
     pub(super) sql: String,
     /// It comes after the other clauses, without a comma. Partition maintenance stands alone.
     pub(super) trailing: bool,
@@ -17,7 +17,7 @@ pub(super) struct Clause {
     pub(super) empty: bool,
 }
 
-impl Clause {
+impl UndoClause {
     fn whole(sql: String) -> Self {
         Self { sql, trailing: true, copies: true, destroys: None, empty: false }
     }
@@ -28,11 +28,11 @@ impl Clause {
 }
 
 /// From the partitions of `after` to those of `before`; `None` where they are the same.
-pub(super) fn clause(before: &Table, after: &Table) -> Option<Clause> {
+pub(super) fn clause(before: &Table, after: &Table) -> Option<UndoClause> {
     let (old, new) = match (&before.partitioning, &after.partitioning) {
         (None, None) => return None,
-        (None, Some(_)) => return Some(Clause::whole("REMOVE PARTITIONING".to_owned())),
-        (Some(old), None) => return Some(Clause::whole(partition_by(old))),
+        (None, Some(_)) => return Some(UndoClause::whole("REMOVE PARTITIONING".to_owned())),
+        (Some(old), None) => return Some(UndoClause::whole(partition_by(old))),
         (Some(old), Some(new)) => (old, new),
     };
     let same_method = old.text == new.text && old.subpartition == new.subpartition;
@@ -40,7 +40,7 @@ pub(super) fn clause(before: &Table, after: &Table) -> Option<Clause> {
         return None;
     }
     if !same_method {
-        return Some(Clause::whole(partition_by(old)));
+        return Some(UndoClause::whole(partition_by(old)));
     }
     if is_numbered(&old.partitions) && is_numbered(&new.partitions) {
         return Some(by_number(old, new));
@@ -53,28 +53,28 @@ pub(super) fn is_history(by: &Partitioning) -> bool {
 }
 
 /// HASH and KEY, and history whose partitions were never named.
-fn by_number(old: &Partitioning, new: &Partitioning) -> Clause {
+fn by_number(old: &Partitioning, new: &Partitioning) -> UndoClause {
     let (old_count, new_count) = (old.partitions.len(), new.partitions.len());
     let history = is_history(old);
     if old_count > new_count {
-        return Clause::maintenance(format!("ADD PARTITION PARTITIONS {}", old_count - new_count), !history);
+        return UndoClause::maintenance(format!("ADD PARTITION PARTITIONS {}", old_count - new_count), !history);
     }
     if !history {
-        return Clause::maintenance(format!("COALESCE PARTITION {}", new_count - old_count), true);
+        return UndoClause::maintenance(format!("COALESCE PARTITION {}", new_count - old_count), true);
     }
     // The current one stays last.
     let added = &new.partitions[old_count - 1..new_count - 1];
     dropping(added.iter().map(|partition| partition.name.clone()).collect())
 }
 
-fn dropping(partitions: Vec<String>) -> Clause {
+fn dropping(partitions: Vec<String>) -> UndoClause {
     let names: Vec<String> = partitions.iter().map(|name| quote(name)).collect();
     let destroys = Some(Lost::Partitions { partitions, dropped: true });
-    Clause { destroys, ..Clause::maintenance(format!("DROP PARTITION {}", names.join(", ")), false) }
+    UndoClause { destroys, ..UndoClause::maintenance(format!("DROP PARTITION {}", names.join(", ")), false) }
 }
 
 /// RANGE, LIST and named history: what differs stands between what is the same at both ends.
-fn by_name(old: &Partitioning, new: &Partitioning) -> Clause {
+fn by_name(old: &Partitioning, new: &Partitioning) -> UndoClause {
     let (a, b) = (&old.partitions, &new.partitions);
     let head = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let rest = a.len().min(b.len()) - head;
@@ -85,9 +85,9 @@ fn by_name(old: &Partitioning, new: &Partitioning) -> Clause {
     }
     let defined: Vec<String> = gone.iter().map(definition).collect();
     match (come, b.get(b.len() - tail)) {
-        ([], Some(next)) if !is_history(old) => Clause {
+        ([], Some(next)) if !is_history(old) => UndoClause {
             empty: true,
-            ..Clause::maintenance(
+            ..UndoClause::maintenance(
                 format!(
                     "REORGANIZE PARTITION {} INTO ({}, {})",
                     quote(&next.name),
@@ -97,13 +97,14 @@ fn by_name(old: &Partitioning, new: &Partitioning) -> Clause {
                 true,
             )
         },
-        ([], _) => {
-            Clause { empty: true, ..Clause::maintenance(format!("ADD PARTITION ({})", defined.join(", ")), false) }
-        }
+        ([], _) => UndoClause {
+            empty: true,
+            ..UndoClause::maintenance(format!("ADD PARTITION ({})", defined.join(", ")), false)
+        },
         _ => {
             let names: Vec<String> = come.iter().map(|partition| quote(&partition.name)).collect();
             let sql = format!("REORGANIZE PARTITION {} INTO ({})", names.join(", "), defined.join(", "));
-            Clause::maintenance(sql, true)
+            UndoClause::maintenance(sql, true)
         }
     }
 }

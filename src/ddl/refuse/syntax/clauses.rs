@@ -66,7 +66,7 @@ pub(super) fn mistaken(words: Words<'_>, span: Span, before: Option<&Operation>)
     }
     let own = words.outside().skip(1).find(|index| words.is_any(*index, &["ALGORITHM", "LOCK"]));
     if let Some(index) = own.filter(|index| !words.punct(index - 1, b',')) {
-        return refuse(index, format!("A comma is missing before {}.", words.text(index).to_uppercase()));
+        return Some(words.missing_comma(index));
     }
     if words.is(1, "PARTITION") && words.is_any(0, MAINTENANCE) {
         let text = if words.is(0, "DROP") {
@@ -93,7 +93,7 @@ pub(super) fn mistaken(words: Words<'_>, span: Span, before: Option<&Operation>)
         return if named { refuse(0, "TO is missing between the old and the new name.".to_owned()) } else { None };
     }
     if let Some(index) = second_clause(words) {
-        return refuse(index, format!("A comma is missing before {}.", words.text(index).to_uppercase()));
+        return Some(words.missing_comma(index));
     }
     // `ADD COLUMN a INT, b INT`
     let named = matches!(words.tokens[0].kind, TokenKind::Word | TokenKind::Quoted) && !words.is_any(0, CLAUSES);
@@ -152,10 +152,10 @@ fn second_clause(words: Words<'_>) -> Option<usize> {
 fn added(words: Words<'_>, span: Span) -> Option<Refusal> {
     let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span(index).or(Some(span)), text));
     if let Some(index) = second_clause(words) {
-        return refuse(index, &format!("A comma is missing before {}.", words.text(index).to_uppercase()));
+        return Some(words.missing_comma(index));
     }
     let keyed = words.outside().take(6).any(|index| words.is_any(index, &["INDEX", "KEY", "UNIQUE"]));
-    let opening = words.outside().find(|index| words.punct(*index, b'(')).filter(|_| keyed);
+    let opening = words.find_punct(b'(').filter(|_| keyed);
     if let Some(index) = opening.and_then(|opening| expression(words, opening)) {
         return refuse(index, functional(words));
     }
@@ -220,7 +220,7 @@ fn altered(words: Words<'_>) -> Option<Refusal> {
 /// Options of CREATE INDEX, which no comma parts.
 pub(super) fn index_options(words: Words<'_>) -> Option<Refusal> {
     // The columns come first.
-    let comma = words.outside().find(|index| words.punct(*index, b','))?;
+    let comma = words.find_punct(b',')?;
     let text = if words.is_any(comma + 1, &["ALGORITHM", "LOCK", "COMMENT", "USING", "KEY_BLOCK_SIZE"]) {
         "CREATE INDEX takes its options without commas: ALGORITHM=INPLACE LOCK=NONE"
     } else {

@@ -2,7 +2,7 @@
 
 use super::{Words, clauses};
 use crate::ddl::Refusal;
-use crate::ddl::ast::{ColumnDef, DataType, TableOption, TypeName};
+use crate::ddl::ast::{BaseType, ColumnDef, DataType, TableOption};
 use crate::sql::{Span, TokenKind};
 
 /// What is wrong with a column that reads well otherwise. `words` are those of its definition.
@@ -16,10 +16,7 @@ pub(super) fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>
         .outside()
         .skip(2)
         .find(|index| words.is_any(*index, &["ALGORITHM", "ENGINE", "LOCK"]) && words.punct(index + 1, b'='));
-    if let Some(index) = own {
-        let text = format!("A comma is missing before {}.", words.text(index).to_uppercase());
-        found.push(Refusal::syntax(words.span(index), text));
-    }
+    found.extend(own.map(|index| words.missing_comma(index)));
     let foreign = words.outside().skip(2).find(|index| words.is_any(*index, &["COLUMN_FORMAT", "STORAGE"]));
     if let Some(index) = foreign.filter(|index| !words.punct(index + 1, b'=')) {
         let text = format!("`{}`: MariaDB has no {} here.", def.name.value, words.text(index).to_uppercase());
@@ -79,7 +76,7 @@ fn of_oracle(words: Words<'_>) -> Option<String> {
 }
 
 fn data_type(data_type: &DataType) -> Option<String> {
-    use TypeName as T;
+    use BaseType as T;
     let sized = data_type.length.is_some();
     let text = match data_type.name {
         T::VarChar | T::VarBinary if !sized => "VARCHAR and VARBINARY need a length: VARCHAR(255)",
@@ -165,7 +162,7 @@ pub(super) fn mistaken(words: Words<'_>, span: Span) -> Option<Refusal> {
     if words.tokens[0].kind == TokenKind::String || words.punct(0, b'[') {
         return refuse(0, "A name stands in backquotes: `name`");
     }
-    if let Some(index) = words.outside().find(|index| words.punct(*index, b'[')) {
+    if let Some(index) = words.find_punct(b'[') {
         return refuse(index, "MariaDB has no arrays; JSON holds lists.");
     }
     if let Some(index) = words.outside().find(|index| words.punct(*index, b':') && words.punct(index + 1, b':')) {
@@ -182,7 +179,7 @@ pub(super) fn mistaken(words: Words<'_>, span: Span) -> Option<Refusal> {
     }
     let keyed = words.outside().take(4).any(|index| words.is_any(index, &["INDEX", "KEY", "UNIQUE"]));
     if keyed {
-        let opening = words.outside().find(|index| words.punct(*index, b'('));
+        let opening = words.find_punct(b'(');
         let parent = words.find(&["REFERENCES"]);
         if opening.is_none_or(|opening| parent.is_some_and(|parent| parent < opening)) {
             return refuse(0, "The columns of a key stand in parentheses: KEY name (column)");

@@ -10,7 +10,7 @@ use crate::plan::facts::{Activity, Blocker, Idle, Replica, Seen, Unseen};
 const STATEMENT: usize = 200;
 /// An applier that waits for so long to run a statement is held up by a session of its node. Seconds.
 const STUCK: u64 = 3;
-/// `Unknown table` of information_schema: the plugin behind it is not loaded.
+/// `Unknown table` of information_schema: its plugin is not loaded.
 const UNKNOWN_TABLE: u16 = 1109;
 
 /// A thread of the server.
@@ -61,34 +61,31 @@ impl Thread {
 }
 
 /// Every thread but our own.
-pub(super) async fn people(session: &mut Session) -> Result<Seen<Vec<Thread>>, ClusterError> {
+pub(super) async fn threads(session: &mut Session) -> Result<Seen<Vec<Thread>>, ClusterError> {
     let own = session.thread_id();
     // INNODB_TRX comes first: without PROCESS it is refused, while the process list merely leaves the others out.
     let answer = session
-        .query_all(&format!(
+        .query_sets(&format!(
             "SELECT trx_mysql_thread_id, GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, NOW())) \
              FROM information_schema.innodb_trx WHERE trx_mysql_thread_id > 0; {THREADS}"
         ))
         .await;
-    let sets = match answer {
+    let [transactions, processes] = match answer {
         Ok(sets) => sets,
         Err(error @ ClusterError::Server { .. }) => return Ok(Err(unseen(&error))),
         Err(error) => return Err(error),
-    };
-    let [transactions, processes] = &sets[..] else {
-        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "two results were expected".into() });
     };
     let mut ages = BTreeMap::new();
     for row in transactions.iter() {
         ages.insert(row.get::<u64>(0)?, row.get::<u64>(1)?);
     }
-    Ok(Ok(threads(processes, u64::from(own), &ages)?))
+    Ok(Ok(parse_threads(&processes, u64::from(own), &ages)?))
 }
 
 /// What a second look at the threads shows.
 #[derive(Debug, Default)]
 pub(super) struct Glance {
-    /// Somebody is at work, or write sets of other nodes came in between the two looks.
+    /// A thread is busy, or write sets of other nodes came in between the two looks.
     pub(super) busy: bool,
     /// Threads that wait for somebody's lock.
     pub(super) waiting: BTreeSet<u64>,
@@ -97,7 +94,7 @@ pub(super) struct Glance {
 /// Looks at the threads once more.
 pub(super) async fn glance(session: &mut Session) -> Result<Glance, ClusterError> {
     let own = u64::from(session.thread_id());
-    let threads = threads(&session.query(THREADS).await?, own, &BTreeMap::new())?;
+    let threads = parse_threads(&session.query(THREADS).await?, own, &BTreeMap::new())?;
     let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| thread.id).collect();
     Ok(Glance { busy: threads.iter().any(Thread::is_busy), waiting })
 }
@@ -109,7 +106,7 @@ pub struct Signs {
     pub waiting: Vec<Waiting>,
     /// Tables in use, database and name. LOCK TABLES keeps a table in use for as long as it is held.
     pub in_use: BTreeSet<(String, String)>,
-    /// What those do who are at work, and may be using them: a client's statement, the state of an applier.
+    /// What the busy threads do, which may be using them: a client's statement, the state of an applier.
     pub at_work: Vec<String>,
 }
 
@@ -127,12 +124,9 @@ pub struct Waiting {
 /// Looks for them.
 pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> {
     let own = u64::from(session.thread_id());
-    let sets = session.query_all(&format!("{THREADS}; {OPEN_TABLES}")).await?;
-    let [people, open] = &sets[..] else {
-        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "two results were expected".into() });
-    };
-    let people = threads(people, own, &BTreeMap::new())?;
-    let waiting = people.iter().filter(|thread| thread.waits()).map(|thread| match thread.is_system() {
+    let [threads, open] = session.query_sets(&format!("{THREADS}; {OPEN_TABLES}")).await?;
+    let threads = parse_threads(&threads, own, &BTreeMap::new())?;
+    let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| match thread.is_system() {
         true => Waiting { who: "replication".to_owned(), statement: None, state: thread.state.clone() },
         false => Waiting {
             who: format!("{}@{} (thread {})", thread.user, thread.host, thread.id),
@@ -140,11 +134,11 @@ pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> 
             state: thread.state.clone(),
         },
     });
-    let at_work = people.iter().filter(|thread| thread.is_busy()).map(|thread| match &thread.statement {
+    let at_work = threads.iter().filter(|thread| thread.is_busy()).map(|thread| match &thread.statement {
         Some(statement) if !thread.is_system() => statement.clone(),
         _ => thread.state.clone(),
     });
-    Ok(Signs { waiting: waiting.collect(), in_use: tables(open)?.0, at_work: at_work.collect() })
+    Ok(Signs { waiting: waiting.collect(), in_use: tables(&open)?.0, at_work: at_work.collect() })
 }
 
 /// InnoDB's list of transactions is left out: each look at it keeps the server from renewing it for a tenth of a second.
@@ -152,7 +146,7 @@ const THREADS: &str =
     "SELECT id, user, host, db, command, time, state, LEFT(info, 1000) FROM information_schema.processlist";
 
 /// Reads the rows of [`THREADS`], all but our own. `ages` are those of transactions, by thread.
-fn threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec<Thread>, ClusterError> {
+fn parse_threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec<Thread>, ClusterError> {
     let mut threads = Vec::new();
     for row in rows.iter() {
         let id = row.get(0)?;
@@ -176,7 +170,7 @@ fn threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec<Threa
 }
 
 /// A metadata lock.
-pub(super) struct Lock {
+pub(super) struct MetadataLock {
     thread: u64,
     mode: String,
     kind: String,
@@ -184,7 +178,7 @@ pub(super) struct Lock {
 }
 
 /// Every metadata lock, by the `metadata_lock_info` plugin.
-pub(super) async fn metadata_locks(session: &mut Session) -> Result<Seen<Vec<Lock>>, ClusterError> {
+pub(super) async fn metadata_locks(session: &mut Session) -> Result<Seen<Vec<MetadataLock>>, ClusterError> {
     let own = u64::from(session.thread_id());
     let sql =
         "SELECT thread_id, lock_mode, lock_type, table_schema, table_name FROM information_schema.metadata_lock_info";
@@ -206,7 +200,7 @@ pub(super) async fn metadata_locks(session: &mut Session) -> Result<Seen<Vec<Loc
             (Some(database), Some(table)) if !table.is_empty() => Some(format!("{database}.{table}")),
             _ => None,
         };
-        let lock = Lock {
+        let lock = MetadataLock {
             thread: row.get(0)?,
             mode: row.get::<Option<String>>(1)?.unwrap_or_default(),
             kind: row.get::<Option<String>>(2)?.unwrap_or_default(),
@@ -267,15 +261,15 @@ pub(super) struct SessionFacts {
 }
 
 /// Draws the conclusions. `open` are the tables in use at every look.
-pub(super) fn tell(
-    people: &Seen<Vec<Thread>>,
-    locks: &Seen<Vec<Lock>>,
+pub(super) fn session_facts(
+    threads: &Seen<Vec<Thread>>,
+    locks: &Seen<Vec<MetadataLock>>,
     open: Seen<OpenTables>,
     glance: &Glance,
 ) -> SessionFacts {
     let lock_holders = locks.as_ref().map(|_| ()).map_err(Clone::clone);
-    let people = match people {
-        Ok(people) => people,
+    let threads = match threads {
+        Ok(threads) => threads,
         Err(why) => {
             return SessionFacts {
                 replicas: Err(why.clone()),
@@ -289,12 +283,12 @@ pub(super) fn tell(
             };
         }
     };
-    let replicas = people
+    let replicas = threads
         .iter()
         .filter(|thread| thread.is_replica())
         .map(|thread| Replica { thread_id: thread.id, user: thread.user.clone(), host: thread.host.clone() })
         .collect();
-    let mut activity: Vec<Activity> = people
+    let mut activity: Vec<Activity> = threads
         .iter()
         .filter(|thread| thread.is_client() && (thread.command != "Sleep" || thread.transaction_seconds.is_some()))
         .map(|thread| Activity {
@@ -312,27 +306,27 @@ pub(super) fn tell(
         })
         .collect();
     activity.sort_by_key(|one| std::cmp::Reverse(one.transaction_seconds.max(Some(one.seconds))));
-    // Anybody at work may be using any table, by way of a view, a trigger or a foreign key.
-    let busy = glance.busy || people.iter().any(Thread::is_busy);
+    // A busy thread may be using any table, by way of a view, a trigger or a foreign key.
+    let busy = glance.busy || threads.iter().any(Thread::is_busy);
     let names = |open: &OpenTables| open.0.iter().map(|(database, table)| format!("{database}.{table}")).collect();
     let at_rest = open.as_ref().ok().filter(|_| !busy && locks.is_err()).map(names).unwrap_or_default();
     let in_use = open.as_ref().ok().filter(|_| busy && locks.is_err()).map(names).unwrap_or_default();
     SessionFacts {
         replicas: Ok(replicas),
-        blockers: open.map(|_| blockers(people, locks, at_rest, glance)),
+        blockers: open.map(|_| blockers(threads, locks, at_rest, glance)),
         lock_holders,
         in_use,
-        follows: people.iter().any(|thread| thread.command == "Slave_SQL"),
+        follows: threads.iter().any(|thread| thread.command == "Slave_SQL"),
         activity: Ok(activity),
-        client_sessions: Ok(people.iter().filter(|thread| thread.is_client()).count() as u64),
-        idle: idle(people),
+        client_sessions: Ok(threads.iter().filter(|thread| thread.is_client()).count() as u64),
+        idle: idle(threads),
     }
 }
 
-fn idle(people: &[Thread]) -> Vec<Idle> {
+fn idle(threads: &[Thread]) -> Vec<Idle> {
     let sleeps =
         |thread: &&Thread| thread.is_client() && thread.command == "Sleep" && thread.transaction_seconds.is_none();
-    let idle = people.iter().filter(sleeps).map(|thread| Idle {
+    let idle = threads.iter().filter(sleeps).map(|thread| Idle {
         user: thread.user.clone(),
         host: thread.host.rsplit_once(':').map_or(&*thread.host, |(host, _)| host).to_owned(),
         seconds: thread.seconds,
@@ -342,7 +336,7 @@ fn idle(people: &[Thread]) -> Vec<Idle> {
     idle
 }
 
-fn tables_of(thread: u64, locks: &[Lock]) -> Vec<String> {
+fn tables_of(thread: u64, locks: &[MetadataLock]) -> Vec<String> {
     let mut tables: Vec<String> =
         locks.iter().filter(|lock| lock.thread == thread).filter_map(|lock| lock.table.clone()).collect();
     tables.sort();
@@ -352,16 +346,21 @@ fn tables_of(thread: u64, locks: &[Lock]) -> Vec<String> {
 
 /// With the plugin, every lock that TOI cannot break is named with its holder. Without it, what remains visible is who
 /// says in the process list that they take one, replication that waits for one, and tables that are in use while no session is
-/// at work (`at_rest`): LOCK TABLES on a node without load. A FLUSH TABLES WITH READ LOCK or a backup stage also pauses the
+/// busy (`at_rest`): LOCK TABLES on a node without load. A FLUSH TABLES WITH READ LOCK or a backup stage also pauses the
 /// provider, so `wsrep_desync_count` shows it in any case.
-fn blockers(people: &[Thread], locks: &Seen<Vec<Lock>>, at_rest: Vec<String>, glance: &Glance) -> Vec<Blocker> {
+fn blockers(
+    threads: &[Thread],
+    locks: &Seen<Vec<MetadataLock>>,
+    at_rest: Vec<String>,
+    glance: &Glance,
+) -> Vec<Blocker> {
     let mut blockers: Vec<Blocker> = Vec::new();
-    let who = |id: u64| match people.iter().find(|thread| thread.id == id) {
+    let who = |id: u64| match threads.iter().find(|thread| thread.id == id) {
         Some(thread) => format!("{}@{}", thread.user, thread.host),
         None => format!("thread {id}"),
     };
     // An applier's locks are DDL of the cluster itself, which is in order already.
-    let of_system = |id: u64| people.iter().any(|thread| thread.id == id && thread.is_system());
+    let of_system = |id: u64| threads.iter().any(|thread| thread.id == id && thread.is_system());
     for lock in locks.iter().flatten().filter(|lock| !of_system(lock.thread)) {
         let what = match (lock.kind.as_str(), lock.mode.as_str()) {
             ("Backup lock", "MDL_BACKUP_FTWRL1" | "MDL_BACKUP_FTWRL2") => "FLUSH TABLES WITH READ LOCK".to_owned(),
@@ -383,7 +382,7 @@ fn blockers(people: &[Thread], locks: &Seen<Vec<Lock>>, at_rest: Vec<String>, gl
         };
         blockers.push(Blocker { thread_id: Some(lock.thread), who: who(lock.thread), what, table: lock.table.clone() });
     }
-    for thread in people.iter().filter(|thread| thread.is_client()) {
+    for thread in threads.iter().filter(|thread| thread.is_client()) {
         let statement = thread.statement.as_deref().unwrap_or_default().trim_start().to_uppercase();
         let says = [
             "BACKUP STAGE",
@@ -400,7 +399,7 @@ fn blockers(people: &[Thread], locks: &Seen<Vec<Lock>>, at_rest: Vec<String>, gl
     }
     // An applier ends whoever is in its way, but not holders of LOCK TABLES. Where the holder is known he is named above.
     let stuck = |thread: &&Thread| thread.is_system() && thread.waits() && glance.waiting.contains(&thread.id);
-    if let Some(applier) = people.iter().find(stuck).filter(|_| locks.is_err()) {
+    if let Some(applier) = threads.iter().find(stuck).filter(|_| locks.is_err()) {
         let what = format!("a lock that replication waits for ({})", applier.state);
         blockers.push(Blocker { thread_id: None, who: "somebody".to_owned(), what, table: None });
     }
@@ -439,7 +438,7 @@ mod tests {
         Ok(OpenTables(tables.iter().map(|table| ("app".to_owned(), (*table).to_owned())).collect()))
     }
 
-    fn no_plugin() -> Seen<Vec<Lock>> {
+    fn no_plugin() -> Seen<Vec<MetadataLock>> {
         Err(Unseen { why: "not loaded".into(), grant: None })
     }
 
@@ -453,20 +452,20 @@ mod tests {
 
     #[test]
     fn a_table_in_use_that_nobody_uses_is_locked() {
-        let people = Ok(vec![thread(1, "system user", "Sleep", None), thread(7, "app", "Sleep", None)]);
-        let found = tell(&people, &no_plugin(), open(&["t"]), &quiet());
+        let threads = Ok(vec![thread(1, "system user", "Sleep", None), thread(7, "app", "Sleep", None)]);
+        let found = session_facts(&threads, &no_plugin(), open(&["t"]), &quiet());
         assert_eq!(found.blockers.unwrap()[0].table.as_deref(), Some("app.t"));
         // Write sets that came in, an applier inside of one, or anybody's statement explain it.
-        assert_eq!(tell(&people, &no_plugin(), open(&["t"]), &busy()).blockers.unwrap(), []);
+        assert_eq!(session_facts(&threads, &no_plugin(), open(&["t"]), &busy()).blockers.unwrap(), []);
         let mut applier = thread(1, "system user", "Sleep", None);
         applier.state = "Write_rows_log_event::write_row(3) on table `t`".into();
         for busy in [applier, thread(7, "app", "Query", Some("call p()"))] {
-            let found = tell(&Ok(vec![busy]), &no_plugin(), open(&["t"]), &quiet());
+            let found = session_facts(&Ok(vec![busy]), &no_plugin(), open(&["t"]), &quiet());
             assert_eq!(found.blockers.unwrap(), []);
             // But it may still be locked.
             assert_eq!(found.in_use, ["app.t"]);
         }
-        assert!(tell(&people, &no_plugin(), open(&["t"]), &quiet()).lock_holders.is_err());
+        assert!(session_facts(&threads, &no_plugin(), open(&["t"]), &quiet()).lock_holders.is_err());
     }
 
     #[test]
@@ -478,22 +477,22 @@ mod tests {
         applier.state = "Waiting for table metadata lock".into();
         let mut client = thread(7, "app", "Query", Some("insert into t values (1)"));
         client.state = applier.state.clone();
-        let people = Ok(vec![applier, client]);
+        let threads = Ok(vec![applier, client]);
         let still = Glance { busy: true, waiting: [2, 7].into() };
-        let found = tell(&people, &no_plugin(), open(&[]), &still);
+        let found = session_facts(&threads, &no_plugin(), open(&[]), &still);
         assert_eq!(found.blockers.unwrap()[0].who, "somebody");
         assert_eq!(found.activity.unwrap()[0].waits_for.as_deref(), Some("Waiting for table metadata lock"));
         // A wait that is over is none; and the plugin names the holder.
-        let found = tell(&people, &no_plugin(), open(&[]), &busy());
+        let found = session_facts(&threads, &no_plugin(), open(&[]), &busy());
         assert_eq!((found.blockers.unwrap().len(), &found.activity.unwrap()[0].waits_for), (0, &None));
-        let found = tell(&people, &Ok(Vec::new()), open(&[]), &still);
+        let found = session_facts(&threads, &Ok(Vec::new()), open(&[]), &still);
         assert_eq!((found.blockers.unwrap().len(), found.lock_holders, found.in_use.len()), (0, Ok(()), 0));
     }
 
     #[test]
     fn with_the_plugin_the_holder_is_named() {
-        let people = Ok(vec![thread(7, "backup", "Sleep", None), thread(8, "app", "Sleep", None)]);
-        let lock = |thread, mode: &str, kind: &str, table: Option<&str>| Lock {
+        let threads = Ok(vec![thread(7, "backup", "Sleep", None), thread(8, "app", "Sleep", None)]);
+        let lock = |thread, mode: &str, kind: &str, table: Option<&str>| MetadataLock {
             thread,
             mode: mode.into(),
             kind: kind.into(),
@@ -504,7 +503,7 @@ mod tests {
             lock(8, "MDL_SHARED_WRITE", "Table metadata lock", Some("app.t")),
             lock(8, "MDL_BACKUP_TRANS_DML", "Backup lock", None),
         ]);
-        let found = tell(&people, &locks, open(&[]), &quiet());
+        let found = session_facts(&threads, &locks, open(&[]), &quiet());
         let blockers = found.blockers.unwrap();
         assert_eq!(blockers.len(), 1);
         assert_eq!((blockers[0].thread_id, blockers[0].who.as_str()), (Some(7), "backup@h:1"));
@@ -512,12 +511,12 @@ mod tests {
 
     #[test]
     fn replicas_and_system_threads_are_no_clients() {
-        let people = Ok(vec![
+        let threads = Ok(vec![
             thread(1, "system user", "Sleep", None),
             thread(2, "repl", "Binlog Dump", None),
             thread(3, "app", "Sleep", None),
         ]);
-        let found = tell(&people, &no_plugin(), open(&[]), &quiet());
+        let found = session_facts(&threads, &no_plugin(), open(&[]), &quiet());
         assert_eq!(found.client_sessions, Ok(1));
         assert_eq!(found.replicas.unwrap()[0].user, "repl");
         assert!(found.activity.unwrap().is_empty());
@@ -525,8 +524,8 @@ mod tests {
 
     #[test]
     fn without_the_process_privilege_nothing_is_taken_for_quiet() {
-        let people = Err(Unseen { why: "denied".into(), grant: Some("GRANT PROCESS ON *.* TO CURRENT_USER".into()) });
-        let found = tell(&people, &no_plugin(), open(&[]), &quiet());
+        let threads = Err(Unseen { why: "denied".into(), grant: Some("GRANT PROCESS ON *.* TO CURRENT_USER".into()) });
+        let found = session_facts(&threads, &no_plugin(), open(&[]), &quiet());
         assert!(found.blockers.is_err() && found.activity.is_err() && found.client_sessions.is_err());
     }
 }

@@ -2,14 +2,7 @@
 
 use crate::ddl::ast::{KeyType, Operation, PartitionMethod};
 use crate::ddl::knowledge::{Fact, Known};
-use crate::ddl::model::{KeyKind, Table, same_name};
-
-pub(super) fn option<'o>(operation: &'o Operation, name: &str) -> Option<&'o str> {
-    match operation {
-        Operation::Option(option) if option.name == name => Some(&option.value),
-        _ => None,
-    }
-}
+use crate::ddl::model::{Table, same_name};
 
 /// Options that engines other than InnoDB take as metadata; for any other they copy.
 const METADATA_OPTIONS: &[&str] = &[
@@ -93,14 +86,7 @@ pub(super) fn statement(known: &mut Known, operations: &[&Operation], before: Op
 /// Whether dropping the primary key redistributes the rows: partitions by an expression, by time, or by the primary key itself.
 /// Those by columns stay as they are. Measured.
 pub(super) fn places_by_primary_key(method: &PartitionMethod) -> bool {
-    match method {
-        PartitionMethod::Hash { .. }
-        | PartitionMethod::Range(_)
-        | PartitionMethod::List(_)
-        | PartitionMethod::SystemTime(_) => true,
-        PartitionMethod::Key { columns, .. } => columns.is_empty(),
-        PartitionMethod::RangeColumns(_) | PartitionMethod::ListColumns(_) => false,
-    }
+    method.expression().is_some() || matches!(method, PartitionMethod::SystemTime(_)) || method.is_by_primary_key()
 }
 
 fn table_option(known: &mut Known, name: &str, value: &str, before: Option<&Table>) {
@@ -120,9 +106,9 @@ fn table_option(known: &mut Known, name: &str, value: &str, before: Option<&Tabl
             known.insert(Fact::NamesRebuildOption);
             let first = before.filter(|table| value != "0" && table.options.key_block_size.is_none());
             let sized =
-                |kinds: &[KeyKind]| first.is_some_and(|table| table.keys.iter().any(|key| kinds.contains(&key.kind)));
-            known.insert_if(sized(&[KeyKind::Vector]), Fact::SizesVectorKey);
-            known.insert_if(sized(&[KeyKind::Primary, KeyKind::Unique]), Fact::SizesUniqueKey);
+                |kinds: &[KeyType]| first.is_some_and(|table| table.keys.iter().any(|key| kinds.contains(&key.kind)));
+            known.insert_if(sized(&[KeyType::Vector]), Fact::SizesVectorKey);
+            known.insert_if(sized(&[KeyType::Primary, KeyType::Unique]), Fact::SizesUniqueKey);
         }
         "charset" | "collate" => known.insert(Fact::NamesCharset),
         "encrypted" | "encryption_key_id" => {
