@@ -4,14 +4,6 @@ use crate::ddl::ast::{ColumnDef, Ident, KeyType, Operation, TableOption};
 use crate::ddl::model::same_name;
 use crate::sql::Span;
 
-/// The definition that ADD COLUMN, MODIFY or CHANGE writes.
-pub(super) fn defined_column(operation: &Operation) -> Option<&ColumnDef> {
-    match operation {
-        Operation::AddColumn { column, .. } => Some(column),
-        _ => operation.redefined().map(|(_, column)| column),
-    }
-}
-
 /// Whether it adds the column of that name.
 pub(super) fn adds_column(operation: &Operation, name: &Ident) -> bool {
     matches!(operation, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value))
@@ -48,9 +40,9 @@ pub(super) fn drops_primary_key(operation: &Operation) -> bool {
 /// Whether a clause may give the table a key that identifies its rows.
 pub(super) fn may_give_key(operation: &Operation) -> bool {
     match operation {
-        Operation::AddKey(key) => matches!(key.key_type, KeyType::Primary | KeyType::Unique),
+        Operation::AddKey(key) => key.key_type.is_unique(),
         Operation::Opaque => true,
-        _ => defined_column(operation).is_some_and(|column| column.key.is_some()),
+        _ => operation.definition().is_some_and(|column| column.key.is_some()),
     }
 }
 

@@ -2,7 +2,6 @@
 
 use foldhash::HashMap;
 
-use super::clauses::defined_column;
 use super::earlier::place;
 use crate::ddl::ast::{Body, Class, Ident, KeyDef, KeyType, Operation, Statement};
 use crate::ddl::model::same_name;
@@ -45,7 +44,7 @@ impl Unique {
             || statement.operations().into_iter().any(|operation| match operation {
                 Operation::RenameColumn { to, .. } => self.has(to),
                 Operation::ConvertCharset { .. } | Operation::Opaque => true,
-                _ => defined_column(operation).is_some_and(|column| self.has(&column.name)),
+                _ => operation.definition().is_some_and(|column| self.has(&column.name)),
             })
     }
 }

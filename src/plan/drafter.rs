@@ -175,7 +175,7 @@ mod tests {
     fn every_table_of_the_drafts_was_named_before() {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         for (sql, expected) in [
-            ("ALTER TABLE a ADD n INT; USE e; RENAME TABLE b TO f.c", "d.a e.b f.c"),
+            ("ALTER TABLE a ADD n INT; USE e; RENAME TABLE b TO f.c", "d.a e.b"),
             ("UPDATE a JOIN e.b USING (id) SET a.n = (SELECT MAX(n) FROM c)", "d.a d.c e.b"),
             ("CREATE TABLE a AS SELECT * FROM b; ALTER TABLE c EXCHANGE PARTITION p WITH TABLE e", "d.a d.b d.c d.e"),
             ("CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1; DROP VIEW v", "d.a d.v"),

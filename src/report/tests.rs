@@ -8,7 +8,7 @@ use super::run::{Line, answer, show};
 use super::status::{self, BalancerStatus, Standing, Status};
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
-use crate::event::{EVENT_VERSION, Event, Seconds, Stamped};
+use crate::event::{EVENT_VERSION, Event, Seconds, Stamped, UpgradeEvent};
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen, healthy};
@@ -97,6 +97,7 @@ fn the_status_of_a_cluster() {
 fn the_events_of_a_run() {
     let (node, sql) = (|| "n1".to_owned(), || "ALTER TABLE orders\n  MODIFY n BIGINT".to_owned());
     let check = |ok, text: &str| Event::Check { check: "disk-space".into(), node: Some(node()), ok, text: text.into() };
+    let upgrade = |event, text: &str| Event::Upgrade { event, node: Some(node()), text: text.into() };
     let events = [
         Event::RunStarted {
             command: "apply",
@@ -146,6 +147,8 @@ fn the_events_of_a_run() {
         Event::Unguarded { tables: vec!["app.orders".into()] },
         Event::Waiting { text: "Node n2 is a donor.".into() },
         Event::Verified { nodes: vec!["n1".into(), "n2".into()], statements: 1 },
+        upgrade(UpgradeEvent::ServerStopped { seconds: 3.0 }, "The server stopped in 3.0 s."),
+        upgrade(UpgradeEvent::JoinProgress { state: "Joining".into(), percent: None }, "The node is Joining."),
     ];
     let mut lines = String::new();
     for event in events {

@@ -433,7 +433,7 @@ async fn faults_leave_the_others_in_service() -> Result<(), Error> {
     let toml = std::fs::read_to_string(site.sandbox.schema_toml()).unwrap();
     std::fs::write(site.sandbox.schema_toml(), format!("{toml}log = 'true'\n")).unwrap();
     let stopped = site.schema(&["upgrade", "run", "--rollback"]).expect_code(6);
-    assert!(stopped.stderr.contains("n1: Its process is gone"), "{}", stopped.stderr);
+    assert!(stopped.stderr.contains("n1  Its process is gone"), "{}", stopped.stderr);
     assert!(stopped.stderr.contains("No space left on device"), "{}", stopped.stderr);
     site.assert_serves_without("n1").await;
     std::fs::write(site.sandbox.schema_toml(), toml).unwrap();

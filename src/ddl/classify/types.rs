@@ -1,7 +1,7 @@
 //! Whether a column's new type can be taken without rewriting the rows.
 
 use crate::ddl::ast::{BaseType, KeyType};
-use crate::ddl::model::{Column, ColumnType, Table};
+use crate::ddl::model::{Column, ColumnType, Table, bytes_per_character};
 
 /// What becomes of the stored values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +51,7 @@ pub(crate) fn compare(before: &Table, old: &Column, new: &Column, redundant: boo
                 TypeChange::Same
             } else if a.length != b.length
                 // There a CHAR takes as many bytes as its longest value would.
-                || (redundant && max_bytes(a.charset.as_deref()) != max_bytes(b.charset.as_deref()))
+                || (redundant && bytes_per_character(a.charset.as_deref()) != bytes_per_character(b.charset.as_deref()))
             {
                 TypeChange::Stored
             } else {
@@ -82,8 +82,9 @@ fn same_member(a: &str, b: &str, collation: Option<&str>) -> bool {
 
 fn varchar(before: &Table, old: &Column, new: &Column, redundant: bool) -> TypeChange {
     let (a, b) = (&old.data_type, &new.data_type);
-    let bytes =
-        |data_type: &ColumnType| data_type.length.map(|length| length * max_bytes(data_type.charset.as_deref()));
+    let bytes = |data_type: &ColumnType| {
+        data_type.length.map(|length| length * bytes_per_character(data_type.charset.as_deref()))
+    };
     if a.charset == b.charset && a.collation == b.collation {
         return length(a.length, b.length, bytes(a), bytes(b), redundant);
     }
@@ -159,17 +160,6 @@ pub(super) fn same_specific_collation(a: Option<&str>, b: Option<&str>) -> bool 
     }
 }
 
-/// Bytes of the longest character.
-pub(crate) fn max_bytes(charset: Option<&str>) -> u64 {
-    match charset {
-        Some("utf8mb4" | "utf16" | "utf16le" | "utf32" | "gb18030") => 4,
-        Some("utf8mb3" | "utf8" | "ujis" | "eucjpms") => 3,
-        Some("ucs2" | "big5" | "gbk" | "sjis" | "cp932" | "gb2312" | "euckr") => 2,
-        Some(_) => 1,
-        None => 4,
-    }
-}
-
 /// The most characters, and the most bytes, that a string type holds.
 pub(crate) fn capacity(data_type: &ColumnType) -> (u64, u64) {
     let of_blob = |bytes: u64| (bytes, bytes);
@@ -180,7 +170,7 @@ pub(crate) fn capacity(data_type: &ColumnType) -> (u64, u64) {
         BaseType::LongText | BaseType::LongBlob => of_blob(4_294_967_295),
         _ => {
             let length = data_type.length.unwrap_or(1);
-            let each = if data_type.base.has_charset() { max_bytes(data_type.charset.as_deref()) } else { 1 };
+            let each = if data_type.base.has_charset() { bytes_per_character(data_type.charset.as_deref()) } else { 1 };
             (length, length * each)
         }
     }

@@ -133,7 +133,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         return;
     }
     if let Some(generated) = &new.generated {
-        if volatile(&generated.functions) {
+        if generated.functions.iter().any(|function| is_volatile(function)) {
             sides.never(
                 Differs,
                 Differs,
@@ -203,24 +203,6 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
     }
     let text = format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", new.name);
     sides.kept("new-column-unused", text, guard::unused(new));
-}
-
-/// Functions whose value depends on the node, the moment or the session.
-fn volatile(functions: &[String]) -> bool {
-    /// Those that lock, wait, read a file or count the rows of a result do not count here.
-    const OTHERS: &[&str] = &[
-        "benchmark",
-        "found_rows",
-        "get_lock",
-        "load_file",
-        "master_gtid_wait",
-        "master_pos_wait",
-        "release_all_locks",
-        "release_lock",
-        "row_count",
-        "sleep",
-    ];
-    functions.iter().any(|function| is_volatile(function) && !OTHERS.contains(&function.as_str()))
 }
 
 fn volatile_text(text: &str) -> bool {

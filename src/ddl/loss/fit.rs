@@ -1,8 +1,8 @@
 //! Whether a column's new type holds every value of the old one, and what the server does with those that it does not.
 
 use crate::ddl::ast::BaseType;
-use crate::ddl::classify::types::{capacity, max_bytes};
-use crate::ddl::model::ColumnType;
+use crate::ddl::classify::types::capacity;
+use crate::ddl::model::{ColumnType, bytes_per_character};
 
 /// What becomes of the values of a column whose type changes, once the rows are copied. Measured on 10.11.19
 /// (`tests/live/loss.rs`).
@@ -178,7 +178,7 @@ fn string(old: &ColumnType, new: &ColumnType) -> Fit {
         characters < old_characters
     } else {
         // Where one byte is a character, it may take three in another character set.
-        let one_byte = |of: &ColumnType| max_bytes(of.charset.as_deref()) == 1;
+        let one_byte = |of: &ColumnType| bytes_per_character(of.charset.as_deref()) == 1;
         let grows = old.base.has_charset() && new.base.has_charset() && one_byte(old) && !one_byte(new);
         let most = if grows && old.charset.as_deref() != Some("ascii") { 3 * old_characters } else { old_bytes };
         bytes < most

@@ -5,7 +5,7 @@ use super::join_alters::with_key_dropped;
 use crate::ddl::Moves;
 use crate::ddl::ast::{Body, Clause, ColumnKey, Ident, KeyType, ObjectName, Operation};
 use crate::ddl::model::same_name;
-use crate::lint::clauses::{adds_primary_key, defined_column};
+use crate::lint::clauses::adds_primary_key;
 use crate::lint::unit::{Unit, quoted};
 use crate::lint::{DataQuery, Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::{Span, quote_name};
@@ -46,8 +46,7 @@ fn added<'u>(unit: &'u Unit<'_>) -> Vec<AddedKey<'u>> {
                         (key.span, key.parts.iter().map(|part| &part.column).collect())
                     }
                     operation => {
-                        let column =
-                            defined_column(operation).filter(|column| column.key == Some(ColumnKey::Unique))?;
+                        let column = operation.definition().filter(|column| column.key == Some(ColumnKey::Unique))?;
                         (column.span, vec![&column.name])
                     }
                 };
