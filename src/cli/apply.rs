@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::Global;
 use super::consent::{Consent, Question, this_command_with};
 use super::input::read_file;
 use super::metrics::MetricsArg;
 use super::planning::RequestArgs;
 use super::run_view::{RunFormat, RunView};
+use super::{Global, output, screen};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{DATA_LOSS, Method, Plan};
+use crate::plan::{DATA_LOSS, Plan};
+use crate::report;
 use crate::run::Ending;
 
 /// Plans, checks, runs and verifies.
@@ -80,34 +81,26 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         Some(path) => {
             let plan = read_plan(path)?;
             refuse_what_is_refused(&plan).map_err(|failure| failure.next(after_refusal(&plan)))?;
-            Wanted::Saved(Box::new(plan))
+            PlanSource::Saved(Box::new(plan))
         }
-        None => Wanted::Planned(args.request.request(true)?),
+        None => PlanSource::Planned(args.request.request(true)?),
     };
     let connector = Connector::open(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let planned = match wanted {
-        Wanted::Saved(plan) => planner::recheck(&connector, &settings, *plan, &args.request.accept).await?,
-        Wanted::Planned(request) => planner::plan(&connector, &settings, &request).await?,
+        PlanSource::Saved(plan) => planner::recheck(&connector, &settings, *plan, &args.request.accept).await?,
+        PlanSource::Planned(request) => planner::plan(&connector, &settings, &request).await?,
     };
-    let manner = Manner {
-        format: args.format,
-        dry_run: args.dry_run,
-        consent: args.consent,
-        option: "--accept data-loss",
-        accepts: true,
-    };
-    run_planned(planned, &manner, &connector, &settings, global, view).await
+    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
+    run_planned(planned, &options, &connector, &settings, global, view).await
 }
 
 /// How a plan is shown, agreed to and run.
-pub(super) struct Manner<'a> {
+pub(super) struct RunOptions {
     pub(super) format: RunFormat,
     /// Stop before the first change.
     pub(super) dry_run: bool,
     pub(super) consent: Consent,
-    /// The option that gives the word where there is no terminal.
-    pub(super) option: &'a str,
     /// The command takes `--accept`.
     pub(super) accepts: bool,
 }
@@ -115,7 +108,7 @@ pub(super) struct Manner<'a> {
 /// Shows a plan, asks, and runs it. `None` when nothing was to be run.
 pub(super) async fn run_planned(
     planned: Planned,
-    manner: &Manner<'_>,
+    options: &RunOptions,
     connector: &Connector,
     settings: &Settings,
     global: &Global,
@@ -123,37 +116,32 @@ pub(super) async fn run_planned(
 ) -> Result<Option<Ending>, Failure> {
     engine::Recorder::shared().checked(&planned.findings);
     let mut plan = planned.plan;
-    if manner.format == RunFormat::Ndjson {
+    if options.format == RunFormat::Ndjson {
         engine::report_checks(&planned.findings, view);
-    } else if manner.dry_run {
-        super::output::print(&crate::report::plan::human(
-            &plan.shown(),
-            &planned.findings,
-            global.detail(),
-            super::screen::of_stdout(),
-        ))?;
+    } else if options.dry_run {
+        output::print(&report::plan::human(&plan.shown(), &planned.findings, global.detail(), screen::of_stdout()))?;
     }
     if let Some(failure) = planner::failure(&planned.findings) {
         return Err(failure);
     }
     let refused = refuse_what_is_refused(&plan);
-    refused.map_err(|failure| if manner.accepts { failure.next(after_refusal(&plan)) } else { failure })?;
-    if manner.dry_run {
+    refused.map_err(|failure| if options.accepts { failure.next(after_refusal(&plan)) } else { failure })?;
+    if options.dry_run {
         engine::balancers(&mut plan, connector, settings).await?;
         return Ok(None);
     }
-    let accepted = plan.accepted.iter().any(|code| code == DATA_LOSS);
-    if !manner.consent.yes {
+    let accepted = plan.accepts(DATA_LOSS);
+    if !options.consent.yes {
         let cluster = connector.cluster_name().await;
         let question = Question {
-            page: &|style| crate::report::plan::human(&plan.shown(), &[], global.detail(), style),
+            page: &|style| report::plan::human(&plan.shown(), &[], global.detail(), style),
             cluster: &cluster,
             destroys: plan.shown().destroys().map(ToString::to_string).collect(),
             accepted,
             words: "Run this",
-            option: manner.option,
+            option: if options.accepts { "--accept data-loss" } else { "--yes" },
         };
-        manner.consent.get(&question)?;
+        options.consent.get(&question)?;
     }
     if !accepted && plan.destroys().next().is_some() {
         // Whoever resumes the run does not have to agree again.
@@ -164,7 +152,7 @@ pub(super) async fn run_planned(
 }
 
 /// Where the plan comes from.
-enum Wanted {
+enum PlanSource {
     Saved(Box<Plan>),
     Planned(planner::Request),
 }
@@ -179,20 +167,19 @@ fn read_plan(path: &std::path::Path) -> Result<Plan, Failure> {
 
 /// The next command after a refusal: the same with the codes that are open, where these are all that it takes.
 fn after_refusal(plan: &Plan) -> String {
-    let refused = || plan.statements.iter().filter(|statement| statement.method == Method::Refuse);
-    if refused().any(|statement| statement.open.is_empty()) {
+    if plan.refused().any(|statement| statement.open.is_empty()) {
         return "schema plan FILE".to_owned();
     }
-    let open: BTreeSet<&str> = refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
+    let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
     this_command_with(&format!("--accept {}", open.into_iter().collect::<Vec<_>>().join(",")))
 }
 
 pub(super) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
-    let refused = plan.statements.iter().filter(|statement| statement.method == Method::Refuse);
+    if plan.refused().next().is_none() {
+        return Ok(());
+    }
     let mut failure = Failure::refused("The plan holds a statement that is refused. Nothing was changed.");
-    let mut any = false;
-    for statement in refused {
-        any = true;
+    for statement in plan.refused() {
         let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
         let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
         let place = format!("Statement {} ({}:{})", statement.index, statement.file, statement.line);
@@ -201,5 +188,5 @@ pub(super) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
             failure = failure.hint(alternative.text.clone());
         }
     }
-    if any { Err(failure) } else { Ok(()) }
+    Err(failure)
 }

@@ -17,13 +17,13 @@ use crate::config::{ConnectionArgs, Settings};
 use crate::engine;
 use crate::engine::planner::{self, Request};
 use crate::failure::{ExitCode, Failure};
-use crate::migration::{Direction, Text};
-use crate::plan::{Method, Override, Plan};
+use crate::migration::Text;
+use crate::plan::{Method, Plan};
 use crate::report::{self, Style};
 use crate::sandbox::workload::{Figures, Profile, Recording, Window, Workload, fill, prepare};
 use crate::sandbox::{Error, Options, Place, Sandbox, Scoped, UpEvent};
-use picture::{Pen, Phase, Scene, Span};
-use summary::{How, Line, Summary};
+use picture::{Chart, Pen, Phase, PhaseSpan};
+use summary::{How, Summary, SummaryRow};
 use track::{Lap, Track};
 
 /// What is applied. Its first statement is the rebuild that is run once more in plain TOI.
@@ -81,13 +81,13 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 /// Shows on stderr how far the demo is.
-struct Teller {
+struct Progress {
     started: Instant,
     quiet: bool,
 }
 
-impl Teller {
-    fn say(&self, text: &str) {
+impl Progress {
+    fn note(&self, text: &str) {
         if !self.quiet {
             super::output::note(&format!("{:6.1} s  {text}", self.started.elapsed().as_secs_f64()));
         }
@@ -95,31 +95,31 @@ impl Teller {
 }
 
 async fn demo(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
-    let tell = Teller { started: Instant::now(), quiet: global.quiet };
+    let progress = Progress { started: Instant::now(), quiet: global.quiet };
     let options = Options { buffer_pool_mb: 256, ..Options::default() };
     // A name of its own, so that several demos can run at once.
     let name = format!("demo-{}", std::process::id());
     let place = Place::choose(Some(&name), None)?;
-    tell.say("starting three MariaDB nodes and HAProxy on this machine");
+    progress.note("starting three MariaDB nodes and HAProxy on this machine");
     let sandbox = Scoped::up_at(&place, &options, |event| {
         if matches!(event, UpEvent::Joining) {
-            tell.say("the first node is up, the others join");
+            progress.note("the first node is up, the others join");
         }
     })
     .await?;
-    let measured = measure(&sandbox, args.rows, &tell).await?;
+    let measured = measure(&sandbox, args.rows, &progress).await?;
     let html = if args.report.is_some() { Some(page_of_run(&sandbox).await) } else { None };
     let mut page = measured.page(screen::of_stdout());
     if args.keep {
         page += &format!("\n{}Take it down: schema sandbox down --name {name}\n", describe(&sandbox.keep()).await);
     } else {
         drop(sandbox);
-        tell.say("the sandbox is down and removed");
+        progress.note("the sandbox is down and removed");
     }
     output::print(&page)?;
     if let (Some(file), Some(html)) = (&args.report, html) {
         output::save(file, html?.as_bytes(), output::Readers::All)?;
-        tell.say(&format!("the page of the run is in {}", file.display()));
+        progress.note(&format!("the page of the run is in {}", file.display()));
     }
     Ok(ExitCode::Done)
 }
@@ -145,10 +145,10 @@ struct Measured {
 }
 
 /// Lets the clients work, and changes the schema under them in both ways.
-async fn measure(sandbox: &Sandbox, rows: u64, tell: &Teller) -> Result<Measured, Failure> {
+async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Measured, Failure> {
     let profile = Profile { database: DATABASE.into(), rows, renew: RENEW, ..Profile::default() };
     let clients = profile.clients;
-    tell.say(&format!("filling {DATABASE}.orders with {rows} rows"));
+    progress.note(&format!("filling {DATABASE}.orders with {rows} rows"));
     let first = &sandbox.nodes()[0];
     prepare(sandbox, DATABASE, clients).await?;
     fill(sandbox, DATABASE, rows, |_| ()).await?;
@@ -157,21 +157,21 @@ async fn measure(sandbox: &Sandbox, rows: u64, tell: &Teller) -> Result<Measured
         node.execute(&format!("analyze local table `{DATABASE}`.orders")).await?;
     }
 
-    tell.say(&format!("{clients} clients work through HAProxy; no schema change for some seconds"));
+    progress.note(&format!("{clients} clients work through HAProxy; no schema change for some seconds"));
     let workload = Workload::start(sandbox.app_opts()?, profile)
         .map_err(|error| Failure::unobservable(format!("The clients cannot be started: {error}.")))?;
     // The first second is the pool's filling up.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let ((), idle) = stretch(&workload, tokio::time::sleep(IDLE)).await;
-    tell.say("applying fixtures/demo.sql");
-    let (plan, laps) = apply(sandbox, &workload, tell.quiet).await?;
+    progress.note("applying fixtures/demo.sql");
+    let (plan, laps) = apply(sandbox, &workload, progress.quiet).await?;
     tokio::time::sleep(AROUND).await;
-    tell.say(&format!("the same rebuild in plain TOI: {REBUILD}"));
+    progress.note(&format!("the same rebuild in plain TOI: {REBUILD}"));
     let (outcome, plain) = stretch(&workload, first.execute_in(DATABASE, REBUILD)).await;
     outcome?;
     tokio::time::sleep(AROUND).await;
 
-    tell.say("the clients stop; every node is checked for their rows");
+    progress.note("the clients stop; every node is checked for their rows");
     let (recording, ledger) = workload.stop();
     let mut lost = 0;
     for node in sandbox.nodes() {
@@ -187,28 +187,28 @@ impl Measured {
     /// The picture, the table and what they say.
     fn page(&self, style: Style) -> String {
         let pen = Pen { style, unicode: screen::shows_unicode() };
-        format!("{}\n{}", picture::draw(&self.scenes(), pen), summary::print(&self.summary(), style))
+        format!("{}\n{}", picture::draw(&self.charts(), pen), summary::print(&self.summary(), style))
     }
 
     /// The first roll, and the same statement in plain TOI.
-    fn scenes(&self) -> Vec<Scene> {
+    fn charts(&self) -> Vec<Chart> {
         let roll = self.laps.iter().find(|lap| lap.method == Method::Rsu);
-        let everywhere = [Span { phase: Phase::Ddl, from: self.plain.from, to: self.plain.to }];
+        let everywhere = [PhaseSpan { phase: Phase::Ddl, from: self.plain.from, to: self.plain.to }];
         let plain: Vec<_> = self.nodes.iter().map(|node| (node.clone(), everywhere.to_vec())).collect();
-        roll.map(|lap| self.scene("node by node (RSU)", lap.window, &lap.nodes))
+        roll.map(|lap| self.chart("node by node (RSU)", lap.window, &lap.nodes))
             .into_iter()
-            .chain([self.scene("plain TOI", self.plain, &plain)])
+            .chain([self.chart("plain TOI", self.plain, &plain)])
             .collect()
     }
 
-    fn scene(&self, how: &str, window: Window, nodes: &[(String, Vec<Span>)]) -> Scene {
+    fn chart(&self, how: &str, window: Window, nodes: &[(String, Vec<PhaseSpan>)]) -> Chart {
         let padded = Window { from: window.from.saturating_sub(AROUND), to: window.to + AROUND };
-        let since = |span: &Span| Span {
+        let since = |span: &PhaseSpan| PhaseSpan {
             from: span.from.saturating_sub(padded.from),
             to: span.to.saturating_sub(padded.from),
             ..*span
         };
-        Scene {
+        Chart {
             title: format!("{REBUILD}: {how}"),
             nodes: nodes.iter().map(|(name, spans)| (name.clone(), spans.iter().map(since).collect())).collect(),
             writes_per_100ms: Figures::of(&self.recording, padded).writes_per_100ms,
@@ -233,12 +233,12 @@ impl Measured {
         }
     }
 
-    fn line(&self, what: &str, how: How, why: &str, window: Window) -> Line {
+    fn line(&self, what: &str, how: How, why: &str, window: Window) -> SummaryRow {
         let figures = Figures::of(&self.recording, window);
-        Line { what: what.into(), how, why: why.into(), wall: window.length(), figures, during: String::new() }
+        SummaryRow { what: what.into(), how, why: why.into(), wall: window.length(), figures, during: String::new() }
     }
 
-    fn line_of(&self, lap: &Lap) -> Line {
+    fn line_of(&self, lap: &Lap) -> SummaryRow {
         let statements = self.plan.statements.iter().filter(|statement| lap.statements.contains(&statement.index));
         let (texts, reasons): (Vec<String>, Vec<String>) = statements
             .map(|statement| {
@@ -247,7 +247,7 @@ impl Measured {
             })
             .unzip();
         let line = self.line(&texts.join("; "), How::Applied(lap.method), &reasons.join("; "), lap.window);
-        Line { during: lap.during(line.figures.gap), ..line }
+        SummaryRow { during: lap.during(line.figures.gap), ..line }
     }
 }
 
@@ -265,15 +265,7 @@ async fn stretch<T>(workload: &Workload, work: impl Future<Output = T>) -> (T, W
 async fn apply(sandbox: &Sandbox, workload: &Workload, quiet: bool) -> Result<(Plan, Vec<Lap>), Failure> {
     let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default())?;
     let connector = Connector::open(&settings).await?;
-    let request = Request {
-        texts: vec![Text::new("fixtures/demo.sql", FILE)],
-        way: Direction::Up,
-        database: Some(DATABASE.into()),
-        wanted: Override::Auto,
-        accepted: Vec::new(),
-        check_timeout: Duration::from_secs(60),
-        to_run: true,
-    };
+    let request = Request::new(vec![Text::new("fixtures/demo.sql", FILE)], Some(DATABASE.into()));
     let planned = planner::plan(&connector, &settings, &request).await?;
     if let Some(failure) = planner::failure(&planned.findings) {
         return Err(failure);

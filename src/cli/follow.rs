@@ -54,7 +54,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                     let away = standing.nodes.iter().find(|row| !standing.serves(&row.node));
                     journal.avoid(away.map(|row| row.node.clone())).await;
                     if live.is_none() && !quiet {
-                        printed = tell(&mut journal, &standing, printed).await;
+                        printed = print_notes(&mut journal, &standing, printed).await;
                     }
                     let (shown, ahead) = &mut *followed.lock().unwrap_or_else(PoisonError::into_inner);
                     if *shown != standing {
@@ -95,7 +95,7 @@ pub(super) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
 }
 
 /// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
-async fn tell(journal: &mut Journal, board: &Board, printed: u64) -> u64 {
+async fn print_notes(journal: &mut Journal, board: &Board, printed: u64) -> u64 {
     // What cannot be read now is read the next time.
     let Ok(parts) = journal.track(&board.run, printed).await else { return printed };
     let chunks = parts.iter().filter_map(|(_, part)| Chunk::deserialize(part).ok());

@@ -18,7 +18,7 @@ use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names}
 use crate::config::{Address, ConnectionArgs, Draft, DraftBalancer, Login, PasswordSource, Settings, is_untouched};
 use crate::engine::planner::readiness;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::accounts::{Duty, Servers, account, create_user};
+use crate::plan::accounts::{AccountKind, Servers, account, create_user};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::report::{self, Style, printable};
@@ -74,13 +74,13 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let read_only = global.read_only;
     block_on(async move {
         let connector = discovered(&mut settings).await?;
-        let at = At { file, known, typed };
+        let at = ConfigFile { file, known, typed };
         found(&args, &connector, settings, &at, read_only).await
     })
 }
 
 /// Where the configuration is to stand, and what is there.
-struct At {
+struct ConfigFile {
     file: PathBuf,
     known: Option<String>,
     /// The password was typed, and has to be kept somewhere.
@@ -167,7 +167,7 @@ async fn found(
     args: &Args,
     connector: &Connector,
     mut settings: Settings,
-    at: &At,
+    at: &ConfigFile,
     read_only: bool,
 ) -> Result<ExitCode, Failure> {
     let ((balancers, notes), seen) = tokio::join!(
@@ -177,7 +177,7 @@ async fn found(
     whole(args, &seen, at)?;
     let servers = servers(&seen);
     output::print(&overview(connector, &seen, &balancers, &notes))?;
-    let folder = at.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = output::folder_of(&at.file);
     let logins = Logins { folder, host: &args.account_host };
     let created =
         if args.create_accounts { Some(logins.create(connector, &seen, servers, args.consent).await?) } else { None };
@@ -230,7 +230,7 @@ async fn found(
 
 /// A node that is cut off, or down, is not among those that the others name: a configuration made from these would lack it, and
 /// a roll would leave it with the old schema.
-fn whole(args: &Args, seen: &[NodeObservation], at: &At) -> Result<(), Failure> {
+fn whole(args: &Args, seen: &[NodeObservation], at: &ConfigFile) -> Result<(), Failure> {
     if at.known.is_some() || !args.connection.nodes.is_empty() {
         return Ok(());
     }
@@ -264,18 +264,13 @@ fn missing(seen: &[NodeObservation]) -> Option<String> {
 /// Servers in a balancer that take the clients of this cluster, and are none of its nodes.
 fn strangers(balancer: &Recognised) -> Option<Finding> {
     let Recognised { kind, address, strangers, .. } = balancer;
-    (!strangers.is_empty()).then(|| Finding {
-        check: "balancer".to_owned(),
-        verdict: Verdict::Failed,
-        node: None,
-        saw: format!(
-            "{kind} at {address} also sends clients to {}, which is no member of this cluster now.",
-            printable(&strangers.join(", "))
-        ),
-        advice: "A node that is down or cut off: bring it back, then run `schema init` again. One of another cluster: give it a \
-                 backend of its own."
-            .to_owned(),
-    })
+    let saw = format!(
+        "{kind} at {address} also sends clients to {}, which is no member of this cluster now.",
+        printable(&strangers.join(", "))
+    );
+    let advice = "A node that is down or cut off: bring it back, then run `schema init` again. One of another cluster: give it a \
+                  backend of its own.";
+    (!strangers.is_empty()).then(|| Finding::new("balancer", Verdict::Failed, saw, advice))
 }
 
 /// The largest table, for an example that can be tried.
@@ -353,7 +348,7 @@ fn drafted(one: Recognised) -> DraftBalancer {
 fn login(
     args: &ConnectionArgs,
     settings: &Settings,
-    at: &At,
+    at: &ConfigFile,
     folder: &Path,
     read_only: bool,
 ) -> Result<Vec<(String, String)>, Failure> {
@@ -394,7 +389,7 @@ fn absolute(file: &Path) -> Result<String, Failure> {
 }
 
 /// Writes the file unless it was edited by hand. Returns a description of what it did.
-fn write(draft: &Draft, at: &At, read_only: bool) -> Result<String, Failure> {
+fn write(draft: &Draft, at: &ConfigFile, read_only: bool) -> Result<String, Failure> {
     let (text, file) = (draft.text(), at.file.display());
     match &at.known {
         Some(known) if *known == text => return Ok(format!("{file} is up to date.")),
@@ -412,7 +407,7 @@ fn write(draft: &Draft, at: &At, read_only: bool) -> Result<String, Failure> {
         return Ok(format!("--read-only: {file} was not written. It would be:\n\n{text}"));
     }
     let fail = |error: &dyn std::fmt::Display| Failure::usage(format!("{file} cannot be written: {error}."));
-    let folder = at.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = output::folder_of(&at.file);
     let mut temporary = tempfile::Builder::new()
         .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))
         .tempfile_in(folder)
@@ -432,7 +427,9 @@ fn statements(servers: Servers, host: &str) -> String {
         "\nUse two accounts: one that can only read, and one for changes. These statements create them; `schema init \
          --create-accounts` runs them.\n",
     );
-    for (duty, what) in [(Duty::Look, "status, plan, verify, uses"), (Duty::Change, "apply, resume, upgrade")] {
+    for (duty, what) in
+        [(AccountKind::Look, "status, plan, verify, uses"), (AccountKind::Change, "apply, resume, upgrade")]
+    {
         let account = account(duty.user(), host);
         let _ = writeln!(page, "-- {what}\n{};\n{};", create_user(&account, "PASSWORD"), duty.grant(&account, servers));
     }

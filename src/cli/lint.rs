@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 
 use self::files::Input;
-use self::play::{Manner, Played, TESTS, play};
+use self::play::{LintOptions, LintRun, TESTS, play};
 use super::{Global, output};
 use crate::config::Offline;
 use crate::failure::{ExitCode, Failure};
@@ -106,8 +106,9 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let is_sql = |input: &&Input| migration::program(&input.key).is_none();
     context.among_others = inputs.iter().filter(is_sql).count() > 1;
     context.beside_sql = inputs.iter().filter(is_sql).any(|input| input.checked);
-    let manner = Manner { context: &context, settings: &settings, fixing: args.fix, changed: args.since.is_some() };
-    let Played { mut linted, left_out, fixed, kept } = play(inputs, manner)?;
+    let options =
+        LintOptions { context: &context, settings: &settings, fixing: args.fix, changed: args.since.is_some() };
+    let LintRun { mut linted, left_out, fixed, kept } = play(inputs, options)?;
     if linted.is_empty() && left_out.is_empty() && args.since.is_none() {
         let places: Vec<String> = args.paths.iter().map(|path| path.display().to_string()).collect();
         let places = if places.is_empty() { "this folder".to_owned() } else { places.join(", ") };

@@ -1,17 +1,13 @@
 //! `schema lock`.
 
 use std::ffi::OsString;
-use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tokio::process::Command;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::consent::Consent;
-use super::{Global, output};
+use super::{Global, child, output};
 use crate::cluster::Connector;
 use crate::cluster::journal::NewRun;
 use crate::config::{ConnectionArgs, Settings, parse_duration};
@@ -19,9 +15,6 @@ use crate::engine::journal_writer::JournalWriter;
 use crate::engine::open_run;
 use crate::failure::{ExitCode, Failure};
 use crate::run::{Life, RunKind, RunState};
-
-/// How long the command may take to end after it was asked to, before it is killed.
-const GRACE: Duration = Duration::from_secs(10);
 
 /// Holds the cluster-wide lease while a command runs, for Flyway, Alembic, Rails and others.
 ///
@@ -67,10 +60,8 @@ async fn lock(args: Args, global: &Global) -> Result<i32, Failure> {
     }
     let mut writer = take(&connector, &settings, &args).await?;
     let mut streams = Vec::new();
-    for number in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
-        let stream = signal(number)
-            .map_err(|error| Failure::unobservable(format!("Signals cannot be listened to: {error}.")))?;
-        streams.push((number, stream));
+    for signal in child::SIGNALS {
+        streams.push((signal, child::listen(signal)?));
     }
     let spawned = Command::new(&args.command[0])
         .args(&args.command[1..])
@@ -85,44 +76,27 @@ async fn lock(args: Args, global: &Global) -> Result<i32, Failure> {
             return Err(Failure::usage(format!("`{}` could not be started: {error}.", args.command[0].display())));
         }
     };
-    let pid = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
     let status = loop {
         let passed_on = async {
-            let next = streams.iter_mut().map(|(number, stream)| {
+            let next = streams.iter_mut().map(|(signal, stream)| {
                 Box::pin(async move {
                     stream.recv().await;
-                    *number
+                    *signal
                 })
             });
             futures_util::future::select_all(next).await.0
         };
         tokio::select! {
             status = child.wait() => break status,
-            number = passed_on => {
-                if let (Some(pid), Ok(signal)) = (pid, Signal::try_from(number.as_raw_value())) {
-                    // A command that has just ended takes no signal; `wait` returns next.
-                    let _ = kill(pid, signal);
-                }
-            }
+            signal = passed_on => child::send(child.id(), signal),
             text = writer.lost() => {
                 output::note(&format!("schema: {text} The command is ended."));
-                if let Some(pid) = pid {
-                    let _ = kill(pid, Signal::SIGTERM);
-                }
-                if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
-                    let _ = child.kill().await;
-                }
+                child::end(&mut child).await;
                 return Ok(i32::from(ExitCode::Refused.number()));
             }
         }
     };
-    let status = status.map_err(|error| {
-        Failure::unobservable(format!(
-            "The exit code of the command is unknown: \
-                                                                       {error}."
-        ))
-    })?;
-    let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
+    let code = child::exit_code(status)?;
     if let Err(error) = writer.finish(RunState::Done, &json!({ "exit_code": code })).await {
         output::note(&format!("schema: {error}"));
     }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde_json::{Value, json};
 
 use self::tools::{Call, TOOLS};
-use super::{Global, output};
+use super::{Global, child, output};
 use crate::failure::{ExitCode, Failure};
 
 /// Serves lint, plan, status, verify and uses to assistants, read-only, on standard input and output.
@@ -129,10 +129,7 @@ impl Calls {
     }
 
     fn cancel(&self, id: &Value) {
-        if let Some(process) = self.processes().remove(&id.to_string()).and_then(|process| i32::try_from(process).ok())
-        {
-            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(process), nix::sys::signal::Signal::SIGTERM);
-        }
+        child::send(self.processes().remove(&id.to_string()), nix::sys::signal::Signal::SIGTERM);
     }
 
     fn processes(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, u32>> {

@@ -3,20 +3,16 @@
 use std::ffi::{OsStr, OsString};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::consent::Consent;
 use super::metrics::MetricsArg;
 use super::planning::{KeepArg, MethodArg};
 use super::run_view::{RunFormat, RunView};
-use super::{Global, output};
+use super::{Global, child, output};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Request};
@@ -24,9 +20,6 @@ use crate::engine::migrate::{Migration, Terms, choose_node};
 use crate::engine::{Signals, announce, may_begin};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
-
-/// How long the command may take to end after it was asked to, before it is killed.
-const GRACE: Duration = Duration::from_secs(10);
 
 /// Runs a migration tool against a local endpoint that speaks MySQL's protocol.
 ///
@@ -131,15 +124,11 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
             text = migration.lost() => {
                                     output::note(&format!("schema: {text} The command is ended."));
                 if let Some(child) = &mut child {
-                    end(child).await;
+                    child::end(child).await;
                 }
                 break i32::from(ExitCode::Refused.number());
             }
-            status = ended(&mut child) => {
-                let status = status
-                    .map_err(|error| Failure::unobservable(format!("The exit code of the command is unknown: {error}.")))?;
-                break status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
-            }
+            status = ended(&mut child) => break child::exit_code(status)?,
             () = signals.next(), if child.is_none() => break 0,
         }
     };
@@ -157,7 +146,7 @@ async fn start(args: &Args, connector: &Connector, settings: &Settings) -> Resul
         .await
         .map_err(|error| Failure::usage(format!("`{}` cannot be listened on: {error}.", args.listen)))?;
     let Some((name, arguments)) = args.command.split_first() else { return Ok((endpoint, None)) };
-    let place = Place::of(endpoint.address, std::env::var("DATABASE_URL").ok());
+    let place = EndpointAddress::of(endpoint.address, std::env::var("DATABASE_URL").ok());
     let mut command = Command::new(name);
     command.args(arguments.iter().map(|argument| place.fill(argument)));
     command.env("MYSQL_HOST", &place.host).env("MYSQL_TCP_PORT", &place.port);
@@ -177,45 +166,28 @@ async fn ended(child: &mut Option<Child>) -> std::io::Result<std::process::ExitS
     }
 }
 
-fn pid(child: &Child) -> Option<Pid> {
-    child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw)
-}
-
 /// Passes signals on, also while a schema change runs.
 fn pass_signals(child: &Child) -> Result<(), Failure> {
-    let Some(pid) = pid(child) else { return Ok(()) };
-    for number in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
-        let mut stream = signal(number)
-            .map_err(|error| Failure::unobservable(format!("Signals cannot be listened to: {error}.")))?;
+    let Some(id) = child.id() else { return Ok(()) };
+    for signal in child::SIGNALS {
+        let mut stream = child::listen(signal)?;
         tokio::spawn(async move {
             while stream.recv().await.is_some() {
-                if let Ok(signal) = Signal::try_from(number.as_raw_value()) {
-                    // A command that has just ended takes no signal.
-                    let _ = kill(pid, signal);
-                }
+                child::send(Some(id), signal);
             }
         });
     }
     Ok(())
 }
 
-async fn end(child: &mut Child) {
-    if let Some(pid) = pid(child) {
-        let _ = kill(pid, Signal::SIGTERM);
-    }
-    if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
-        let _ = child.kill().await;
-    }
-}
-
 /// Where the command finds the endpoint.
-struct Place {
+struct EndpointAddress {
     host: String,
     port: String,
     url: String,
 }
 
-impl Place {
+impl EndpointAddress {
     fn of(address: SocketAddr, url: Option<String>) -> Self {
         // A listener on all interfaces is reachable on loopback.
         let host = match address.ip() {
@@ -268,7 +240,7 @@ mod tests {
 
     #[test]
     fn placeholders_stand_for_the_address() {
-        let place = Place::of("0.0.0.0:7".parse().unwrap(), Some("mysql://u@db/app".into()));
+        let place = EndpointAddress::of("0.0.0.0:7".parse().unwrap(), Some("mysql://u@db/app".into()));
         for (argument, expected) in [
             ("-h{host}", "-h127.0.0.1"),
             ("{host}:{port}{port}", "127.0.0.1:77"),
@@ -276,6 +248,6 @@ mod tests {
         ] {
             assert_eq!(place.fill(OsStr::new(argument)), OsStr::new(expected));
         }
-        assert_eq!(Place::of("[::1]:7".parse().unwrap(), None).url, "mysql://[::1]:7/");
+        assert_eq!(EndpointAddress::of("[::1]:7".parse().unwrap(), None).url, "mysql://[::1]:7/");
     }
 }

@@ -5,6 +5,7 @@
 mod abort;
 mod apply;
 mod balancer;
+mod child;
 mod consent;
 mod demo;
 mod follow;
@@ -121,7 +122,7 @@ pub fn main() -> std::process::ExitCode {
         anstream::ColorChoice::Never.write_global();
     }
     let parsed = help::command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
-    let cli = match parsed {
+    let mut cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version are answers and go to stdout with 0; clap knows which is which.
@@ -133,7 +134,6 @@ pub fn main() -> std::process::ExitCode {
             return output::print(&text).map_or_else(|failure| failure.code, |()| ExitCode::Done).into();
         }
     };
-    let mut cli = cli;
     // As if it were not set: an empty SCHEMA_CONFIG is how a shell takes a variable back for one command.
     cli.global.config = cli.global.config.filter(|path| !path.as_os_str().is_empty());
     start_logging(&cli.global);

@@ -61,7 +61,8 @@ pub(super) fn check_place(file: &Path) -> Result<(), Failure> {
     tried.map_err(|error| unwritable(file, &error))
 }
 
-fn folder_of(file: &Path) -> &Path {
+/// The folder that a file is in; `.` where its name has none.
+pub(super) fn folder_of(file: &Path) -> &Path {
     file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::output::Format;
-use super::planning::{RequestArgs, unreadable};
+use super::planning::RequestArgs;
 use super::{Global, input, output, screen};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Journal, Offline};
@@ -12,10 +12,10 @@ use crate::ddl::model::Catalog;
 use crate::ddl::{ServerProfile, Term};
 use crate::engine;
 use crate::engine::calibrate::calibrate;
-use crate::engine::planner::{self, Planned};
+use crate::engine::planner::{self, Planned, unreadable};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Apart, Drafter, Drafts, Keeping, Method, Plan, Situation, build, keep};
+use crate::plan::{Apart, Drafter, Drafts, Keeping, Plan, Situation, build, keep};
 use crate::report;
 use crate::run::OpenRun;
 use crate::sql::{ServerVersion, Source};
@@ -71,7 +71,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
         }
     }
-    let refused = plan.statements.iter().any(|statement| statement.method == Method::Refuse);
+    let refused = plan.refused().next().is_some();
     match planner::failure(&findings) {
         // What the plan says is the answer; that the cluster is not ready for it either is printed with it.
         Some(failure) if !refused || failure.code == ExitCode::Unobservable => {
@@ -153,12 +153,12 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     let drafter = Drafter { texts: &texts, way, database, profile: &profile };
     let mut kept = Keeping::default();
     if let Some(time) = policy.keep_dropped {
-        let written = drafter.draft(&mut catalog, &Apart::new()).map_err(|error| unreadable(&error))?;
+        let written = drafter.draft(&mut catalog, &Apart::new()).map_err(unreadable)?;
         kept = keep(&written.statements, &before, &BTreeMap::new(), Term::new(jiff::Timestamp::now(), time));
         catalog = before;
     }
     let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut kept.instead);
-    let Drafts { statements: mut drafts, left_out } = drafts.map_err(|error| unreadable(&error))?;
+    let Drafts { statements: mut drafts, left_out } = drafts.map_err(unreadable)?;
     kept.explain(&mut drafts);
     if drafts.is_empty() {
         return Err(planner::nothing_to_do(&texts, way, left_out));

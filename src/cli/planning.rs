@@ -8,7 +8,7 @@ use super::input::InputArgs;
 use crate::config::parse_duration;
 use crate::engine::planner::Request;
 use crate::failure::Failure;
-use crate::migration::{Direction, Text, Unreadable, fill};
+use crate::migration::{Direction, Text, fill};
 use crate::plan::{Override, Policy};
 use crate::sql::Source;
 
@@ -121,11 +121,6 @@ impl RequestArgs {
         }
         Ok(texts)
     }
-}
-
-/// A text that cannot be planned ends the command before anything was touched.
-pub(super) fn unreadable(error: &Unreadable) -> Failure {
-    Failure::usage(format!("{error} Nothing was changed."))
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {

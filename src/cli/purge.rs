@@ -1,9 +1,9 @@
 //! `schema purge`.
 
-use super::apply::{Manner, run_planned};
+use super::apply::{RunOptions, run_planned};
 use super::consent::Consent;
 use super::planning::MethodArg;
-use super::restore::{named, request, unseen};
+use super::restore::{named, own_request, unseen};
 use super::run_view::{RunFormat, RunView};
 use super::{Global, output};
 use crate::cluster::Connector;
@@ -13,7 +13,6 @@ use crate::engine::kept::kept;
 use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{Method, Plan};
 use crate::run::Ending;
 
 /// Removes for good what was dropped with `keep_dropped` and whose time is over.
@@ -66,7 +65,7 @@ enum Purged {
 }
 
 async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purged, Failure> {
-    let settings = match args.dry_run && global.read_only {
+    let mut settings = match args.dry_run && global.read_only {
         true => global.settings(&args.connection)?,
         false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
     };
@@ -88,10 +87,12 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
     let text =
         |(number, (sql, _)): (usize, &(String, Vec<&Kept>))| Text::new(format!("purge {}", number + 1), sql.clone());
     let texts: Vec<Text> = statements.iter().enumerate().map(text).collect();
-    let (settings, mut request) = request(settings, texts, args.method.into(), args.accept.clone());
+    let mut request = own_request(&mut settings, texts);
+    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
     let mut planned = planner::plan(&connector, &settings, &request).await?;
     // What cannot go today holds up nothing else.
-    let refused = refused(&planned.plan);
+    let mut refused: Vec<String> = planned.plan.refused().map(|statement| statement.file.clone()).collect();
+    refused.dedup();
     if !refused.is_empty() && refused.len() < request.texts.len() && args.names.is_empty() {
         for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {
             let names: Vec<String> = of.iter().map(|one| one.was()).collect();
@@ -101,16 +102,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         request.texts.retain(|text| !refused.contains(&text.name));
         planned = planner::plan(&connector, &settings, &request).await?;
     }
-    let manner =
-        Manner { format: args.format, dry_run: args.dry_run, consent: args.consent, option: "--yes", accepts: false };
-    let ending = run_planned(planned, &manner, &connector, &settings, global, view).await?;
+    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
+    let ending = run_planned(planned, &options, &connector, &settings, global, view).await?;
     Ok(ending.map_or_else(|| Purged::Idle("This was a dry run: nothing was changed.".to_owned()), Purged::Ran))
-}
-
-/// The names of the texts that hold a refused statement.
-fn refused(plan: &Plan) -> Vec<String> {
-    let refused = plan.statements.iter().filter(|statement| statement.method == Method::Refuse);
-    let mut names: Vec<String> = refused.map(|statement| statement.file.clone()).collect();
-    names.dedup();
-    names
 }

@@ -1,6 +1,6 @@
 //! `schema restore`.
 
-use super::apply::{Manner, run_planned};
+use super::apply::{RunOptions, run_planned};
 use super::consent::Consent;
 use super::run_view::{RunFormat, RunView};
 use super::{Global, output, screen};
@@ -12,8 +12,7 @@ use crate::engine::kept::{kept, restoring};
 use crate::engine::planner::{self, Request};
 use crate::engine::uses::asked;
 use crate::failure::{ExitCode, Failure};
-use crate::migration::{Direction, Text};
-use crate::plan::Override;
+use crate::migration::Text;
 use crate::report;
 use crate::run::{Ending, Outcome};
 use crate::sql::{Dialect, ServerVersion};
@@ -76,17 +75,16 @@ async fn restore(
     global: &Global,
     view: &mut RunView,
 ) -> Result<(Option<Ending>, Vec<String>), Failure> {
-    let settings = global.settings_to_change("schema restore", "schema restore", &args.connection)?;
+    let mut settings = global.settings_to_change("schema restore", "schema restore", &args.connection)?;
     let connector = Connector::open(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let all = kept(&connector).await.map_err(unseen)?;
     let one = named(name, &all)?;
     let restoring = restoring(&connector, one, args.under.as_deref()).await?;
-    let texts = vec![Text::new("restore", restoring.sql)];
-    let (settings, request) = request(settings, texts, Override::Auto, Vec::new());
+    let request = own_request(&mut settings, vec![Text::new("restore", restoring.sql)]);
     let planned = planner::plan(&connector, &settings, &request).await?;
-    let manner = Manner { format: args.format, dry_run: false, consent: args.consent, option: "--yes", accepts: false };
-    let ending = run_planned(planned, &manner, &connector, &settings, global, view).await?;
+    let options = RunOptions { format: args.format, dry_run: false, consent: args.consent, accepts: false };
+    let ending = run_planned(planned, &options, &connector, &settings, global, view).await?;
     Ok((ending, restoring.notes))
 }
 
@@ -106,14 +104,7 @@ pub(super) fn named<'a>(name: &str, all: &'a [Kept]) -> Result<&'a Kept, Failure
 }
 
 /// The statements are those of the program itself: what they drop is not to be kept once more.
-pub(super) fn request(
-    mut settings: Settings,
-    texts: Vec<Text>,
-    wanted: Override,
-    accepted: Vec<String>,
-) -> (Settings, Request) {
+pub(super) fn own_request(settings: &mut Settings, texts: Vec<Text>) -> Request {
     settings.policy.keep_dropped = None;
-    let check_timeout = std::time::Duration::from_secs(60);
-    let way = Direction::Up;
-    (settings, Request { texts, way, database: None, wanted, accepted, check_timeout, to_run: true })
+    Request::new(texts, None)
 }

@@ -159,26 +159,26 @@ async fn up(args: Up, global: &Global) -> Result<ExitCode, Failure> {
         ..Options::default()
     };
     let started = Instant::now();
-    let say = |event: UpEvent| {
+    let progress = |what: &str| {
         if !global.quiet {
-            let what = match event {
-                UpEvent::MakingData => "making the data folders",
-                UpEvent::Bootstrapping => "starting n1",
-                UpEvent::Joining => "the other nodes join",
-                UpEvent::StartingHaproxy => "starting HAProxy",
-            };
             note(&format!("{:5.1} s  {what}", started.elapsed().as_secs_f64()));
         }
+    };
+    let on_event = |event| {
+        progress(match event {
+            UpEvent::MakingData => "making the data folders",
+            UpEvent::Bootstrapping => "starting n1",
+            UpEvent::Joining => "the other nodes join",
+            UpEvent::StartingHaproxy => "starting HAProxy",
+        })
     };
     let mut signals = Signals::listen()?;
     // Dropping the future of `up` takes down whatever it had started.
     let sandbox = tokio::select! {
-        sandbox = Sandbox::up(&place, &options, say) => sandbox?,
+        sandbox = Sandbox::up(&place, &options, on_event) => sandbox?,
         () = signals.next() => return Err(interrupted()),
     };
-    if !global.quiet {
-        note(&format!("{:5.1} s  ready", started.elapsed().as_secs_f64()));
-    }
+    progress("ready");
     print(&describe(&sandbox).await)?;
     Ok(ExitCode::Done)
 }
@@ -188,16 +188,11 @@ fn interrupted() -> Failure {
 }
 
 fn down(args: &Down) -> Result<ExitCode, Failure> {
-    if args.all {
-        for dir in running() {
-            Sandbox::down(&dir)?;
-            print(&format!("{} is gone.\n", dir.display()))?;
-        }
-        return Ok(ExitCode::Done);
+    let dirs = if args.all { running() } else { vec![args.which.place()?.dir] };
+    for dir in dirs {
+        Sandbox::down(&dir)?;
+        print(&format!("{} is gone.\n", dir.display()))?;
     }
-    let place = args.which.place()?;
-    Sandbox::down(&place.dir)?;
-    print(&format!("{} is gone.\n", place.dir.display()))?;
     Ok(ExitCode::Done)
 }
 

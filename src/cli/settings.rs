@@ -3,7 +3,7 @@
 use super::Global;
 use crate::config::{ConfigError, ConnectionArgs, Settings};
 use crate::failure::Failure;
-use crate::plan::accounts::{Duty, Servers};
+use crate::plan::accounts::{AccountKind, Servers};
 use crate::sql::ServerVersion;
 
 impl Global {
@@ -27,7 +27,7 @@ impl Global {
         if self.read_only {
             // The names of privileges are the same on every version of today.
             let servers = Servers { oldest: ServerVersion::new(11, 8, 0), trusts_creators: false };
-            let all = Duty::Change.privileges(servers).join(", ");
+            let all = AccountKind::Change.privileges(servers).join(", ");
             let needs =
                 format!("It would need an account with: {all}. docs/privileges.md says which of them for what.");
             return Err(look_only(command, instead, needs));

@@ -18,7 +18,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
 use crate::plan::facts::Unseen;
 use crate::report;
-use crate::report::status::{BalancerStatus, Standing, Status};
+use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
 
 /// Over which time rates are taken.
 const SAMPLE: Duration = Duration::from_millis(500);
@@ -109,7 +109,7 @@ async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {
                     .nodes
                     .into_iter()
                     .map(|node| {
-                        let standing = Standing {
+                        let standing = NodeInBalancer {
                             standing: node.standing.word().to_owned(),
                             usable: node.standing.is_usable(),
                             sessions: node.sessions,

@@ -14,7 +14,7 @@ use super::read::read_file;
 use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
-use crate::plan::{AfterDrainTimeout, Policy, Way};
+use crate::plan::{AfterDrainTimeout, Policy, Strategy};
 
 /// The configuration file when none is named.
 const DEFAULT_FILE: &str = "schema.toml";
@@ -326,10 +326,10 @@ impl Source<'_> {
         };
         let mut forbid = Vec::new();
         for word in policy.forbid.iter().flatten() {
-            match Way::NAMES.iter().find(|(name, _)| *name == word.get_ref()) {
+            match Strategy::NAMES.iter().find(|(name, _)| *name == word.get_ref()) {
                 Some((_, way)) => forbid.push(*way),
                 None => {
-                    let names = Way::NAMES.map(|(name, _)| name).join(", ");
+                    let names = Strategy::NAMES.map(|(name, _)| name).join(", ");
                     let why = format!("`forbid` takes {names}, not `{}`", word.get_ref());
                     return Err(self.error(word.span(), why));
                 }

@@ -98,8 +98,9 @@ pub struct Reason {
 }
 
 impl Reason {
-    pub(crate) fn new(code: &str, text: impl Into<String>) -> Self {
-        Self { code: code.to_owned(), text: text.into() }
+    /// A reason by its code, which programs rely on, and its text for people.
+    pub(crate) fn new(code: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { code: code.into(), text: text.into() }
     }
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::journal_writer::JournalWriter;
 use super::signals::Signals;
+use super::trial::alone;
 use crate::cluster::journal::NewRun;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
@@ -47,15 +48,15 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
     let run = NewRun { kind: RunKind::Calibrate, title: "calibration".to_owned(), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, run).await?;
     let database = quote_name(&settings.journal.database);
-    let mut executor: Vec<Session> = Vec::new();
+    let mut sessions: Vec<Session> = Vec::new();
     let measured = tokio::select! {
-        measured = measure(connector, &database, &mut executor) => measured.map_err(Failure::from),
+        measured = measure(connector, &database, &mut sessions) => measured.map_err(Failure::from),
         () = signals.next() => {
             Err(Failure::unobservable("The calibration was interrupted. Nothing but its scratch tables was touched."))
         }
     };
     let interrupted = measured.is_err();
-    let dropped = drop_tables(connector, &database, executor, interrupted).await;
+    let dropped = drop_tables(connector, &database, sessions, interrupted).await;
     let (state, summary) = match &measured {
         Ok(timings) => (RunState::Done, json!({ "costs": timings.costs(), "timings": timings })),
         Err(failure) => (RunState::Failed, json!({ "error": failure.to_string() })),
@@ -68,8 +69,8 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
         Ok(()) => costs,
         Err(error) => costs.and(Err(Failure::from(error))).map_err(|failure: Failure| {
             failure.hint(format!(
-                "Scratch tables may be left; on each node: SET SESSION wsrep_on=OFF; DROP TABLE IF EXISTS {};",
-                TABLES.map(|table| format!("{database}.{table}")).join(", ")
+                "Scratch tables may be left; on each node: SET SESSION wsrep_on=OFF; {};",
+                remove(&database)
             ))
         }),
     }
@@ -79,16 +80,16 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
 async fn drop_tables(
     connector: &Connector,
     database: &str,
-    executor: Vec<Session>,
+    sessions: Vec<Session>,
     interrupted: bool,
 ) -> Result<(), ClusterError> {
-    let executor = if interrupted {
-        drop(executor);
-        sessions(connector).await?
+    let sessions = if interrupted {
+        drop(sessions);
+        open_sessions(connector).await?
     } else {
-        executor
+        sessions
     };
-    on_all(&mut { executor }, &remove(database)).await.map(|_| ())
+    on_all(&mut { sessions }, &remove(database)).await.map(|_| ())
 }
 
 fn remove(database: &str) -> String {
@@ -96,14 +97,12 @@ fn remove(database: &str) -> String {
 }
 
 /// A session with each node in which nothing is replicated.
-async fn sessions(connector: &Connector) -> Result<Vec<Session>, ClusterError> {
+async fn open_sessions(connector: &Connector) -> Result<Vec<Session>, ClusterError> {
     let made = connector
         .on_every_node(async |node| {
             let mut session = connector.session(node).await?;
-            // One by one: each must have taken hold before anything is written.
-            for sql in ["SET SESSION wsrep_on = OFF", "SET SESSION sql_log_bin = 0", "SET SESSION unique_checks = 1"] {
-                session.query(sql).await?;
-            }
+            alone(&mut session).await?;
+            session.query("SET SESSION unique_checks = 1").await?;
             Ok(session)
         })
         .await;
@@ -111,8 +110,8 @@ async fn sessions(connector: &Connector) -> Result<Vec<Session>, ClusterError> {
 }
 
 /// Runs a statement on all nodes at once. The seconds that the slowest one took.
-async fn on_all(executor: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
-    let each = executor.iter_mut().map(async |session| {
+async fn on_all(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
+    let each = sessions.iter_mut().map(async |session| {
         let began = Instant::now();
         session.execute(sql, Some(LIMIT)).await?;
         Ok(began.elapsed().as_secs_f64())
@@ -120,9 +119,9 @@ async fn on_all(executor: &mut [Session], sql: &str) -> Result<f64, ClusterError
     join_all(each).await.into_iter().try_fold(0.0, |slowest: f64, one| Ok(slowest.max(one?)))
 }
 
-async fn measure(connector: &Connector, database: &str, executor: &mut Vec<Session>) -> Result<Timings, ClusterError> {
-    *executor = sessions(connector).await?;
-    on_all(executor, &remove(database)).await?;
+async fn measure(connector: &Connector, database: &str, sessions: &mut Vec<Session>) -> Result<Timings, ClusterError> {
+    *sessions = open_sessions(connector).await?;
+    on_all(sessions, &remove(database)).await?;
     let [short, long, empty] = TABLES.map(|table| format!("{database}.{table}"));
     let text = Timings::TEXT;
     // Eight words, from as many as a language has.
@@ -134,42 +133,42 @@ async fn measure(connector: &Connector, database: &str, executor: &mut Vec<Sessi
              REPEAT('x', {filler}) AS c FROM {database}.seq_1_to_{rows}",
             words.join(", ")
         );
-        on_all(executor, &create).await?;
+        on_all(sessions, &create).await?;
     }
-    on_all(executor, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
+    on_all(sessions, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
     let tables =
-        [(&short, SHORT, data_bytes(executor, &short).await?), (&long, LONG, data_bytes(executor, &long).await?)];
+        [(&short, SHORT, data_bytes(sessions, &short).await?), (&long, LONG, data_bytes(sessions, &long).await?)];
     // The first statement flushes the writes still pending from filling the tables.
     for (table, ..) in tables {
-        on_all(executor, &format!("ALTER TABLE {table} FORCE")).await?;
+        on_all(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
     }
     let began = Instant::now();
     let mut rounds = Vec::new();
     while rounds.len() < ROUNDS && (rounds.is_empty() || began.elapsed() < ENOUGH) {
         let mut timings = Timings::default();
-        on_all(executor, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.empty.seconds = on_all(executor, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.brief.seconds = on_all(executor, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
-        on_all(executor, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
+        on_all(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.empty.seconds = on_all(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.brief.seconds = on_all(sessions, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
+        on_all(sessions, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
         for (at, (table, rows, bytes)) in tables.into_iter().enumerate() {
             let timing = |seconds| Timing { rows: rows.into(), bytes, seconds };
             let copy = format!("ALTER TABLE {table} FORCE, ALGORITHM=COPY");
             let add_a = format!("ALTER TABLE {table} ADD KEY a (a)");
             timings.rebuild[at] =
-                timing(on_all(executor, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
-            timings.copy[at] = timing(on_all(executor, &copy).await?);
-            timings.key[at] = timing(on_all(executor, &add_a).await?);
+                timing(on_all(sessions, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
+            timings.copy[at] = timing(on_all(sessions, &copy).await?);
+            timings.key[at] = timing(on_all(sessions, &add_a).await?);
             if at == 0 {
-                timings.text_key = timing(on_all(executor, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
-                timings.keyed_copy = timing(on_all(executor, &copy).await?);
-                on_all(executor, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
+                timings.text_key = timing(on_all(sessions, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
+                timings.keyed_copy = timing(on_all(sessions, &copy).await?);
+                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
             } else {
-                on_all(executor, &format!("ALTER TABLE {table} DROP KEY a")).await?;
+                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY a")).await?;
                 timings.fulltext =
-                    timing(on_all(executor, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
-                on_all(executor, &format!("ALTER TABLE {table} DROP KEY f")).await?;
+                    timing(on_all(sessions, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
+                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY f")).await?;
                 // With the key its hidden column goes.
-                on_all(executor, &format!("ALTER TABLE {table} FORCE")).await?;
+                on_all(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
             }
         }
         rounds.push(timings);
@@ -178,8 +177,8 @@ async fn measure(connector: &Connector, database: &str, executor: &mut Vec<Sessi
 }
 
 /// Bytes of the rows of `database`.`table`, from statistics that were just taken on the first node; all have the same.
-async fn data_bytes(executor: &mut [Session], table: &str) -> Result<u64, ClusterError> {
-    let Some(session) = executor.first_mut() else { return Ok(0) };
+async fn data_bytes(sessions: &mut [Session], table: &str) -> Result<u64, ClusterError> {
+    let Some(session) = sessions.first_mut() else { return Ok(0) };
     session.query(&format!("ANALYZE LOCAL TABLE {table}")).await?;
     let name = table.rsplit('.').next().unwrap_or(table);
     let sql = format!(

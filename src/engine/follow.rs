@@ -16,7 +16,7 @@ use crate::migration::{Direction, Migration, Runs, Text};
 use crate::plan::facts::TableName;
 use crate::plan::{Part, part};
 use crate::queries::{called, changes};
-use crate::sql::{Block, Dialect, Source, Step, Token, TokenKind, program, quote_text, replaced, tokens, unquote};
+use crate::sql::{Block, Dialect, Source, Step, Token, TokenKind, program, quote_text, replaced, tokens};
 
 /// Calls within calls.
 const DEEPEST: usize = 16;
@@ -75,20 +75,20 @@ pub(super) async fn follow(
     };
     let mut ended = Ok(());
     for found in &statements {
-        let mut place = Place::new(found.database.clone(), found.dialect);
+        let mut frame = Frame::new(found.database.clone(), found.dialect);
         let followed = match found.hides() {
             true => follower.reads_alike(found.dialect).await,
             false => Ok(()),
         };
         let followed = match followed {
-            Ok(()) => follower.simple(&found.sql, &mut place, 0).await,
+            Ok(()) => follower.simple(&found.sql, &mut frame, 0).await,
             other => other,
         };
         let runs = std::mem::take(&mut follower.runs);
         let runs = match followed {
             Ok(()) => Runs::Statements(runs),
-            Err(Stop::Unclear(why)) => Runs::Unclear(why),
-            Err(Stop::Lost(error)) => {
+            Err(NotFollowed::Unclear(why)) => Runs::Unclear(why),
+            Err(NotFollowed::Lost(error)) => {
                 ended = Err(error);
                 break;
             }
@@ -120,14 +120,14 @@ impl SourceStatement {
 }
 
 /// Why a program is not followed any further.
-enum Stop {
+enum NotFollowed {
     /// It is not known what it runs.
     Unclear(String),
     /// The node cannot be asked any more.
     Lost(ClusterError),
 }
 
-impl From<ClusterError> for Stop {
+impl From<ClusterError> for NotFollowed {
     fn from(error: ClusterError) -> Self {
         match error {
             ClusterError::Server { message, .. } => Self::unclear(&sentence(format!("The server says: {message}"))),
@@ -136,14 +136,15 @@ impl From<ClusterError> for Stop {
     }
 }
 
-impl Stop {
+impl NotFollowed {
     fn unclear(why: &str) -> Self {
         Self::Unclear(format!("What it runs is unknown. {why} Write the statements that it runs into the migration."))
     }
 }
 
 /// Where a statement stands.
-struct Place {
+#[derive(Clone)]
+struct Frame {
     database: Option<String>,
     dialect: Dialect,
     /// The variables of the program, in lower case, and the session variables that hold their values.
@@ -151,9 +152,14 @@ struct Place {
     passes_errors: bool,
 }
 
-impl Place {
+impl Frame {
     fn new(database: Option<String>, dialect: Dialect) -> Self {
         Self { database, dialect, locals: HashMap::new(), passes_errors: false }
+    }
+
+    /// The same, where the variables of the program are not seen.
+    fn without_locals(&self) -> Self {
+        Self { locals: HashMap::new(), ..self.clone() }
     }
 
     /// The text with something else in the places of the program's variables.
@@ -162,20 +168,18 @@ impl Place {
             return sql.to_owned();
         }
         let tokens = tokens(sql, self.dialect);
-        let is = |at: Option<usize>, byte: u8| {
-            at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(byte))
-        };
+        let is =
+            |at: Option<usize>, byte: u8| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(byte));
         replaced(sql, &tokens, |at, token| {
-            let named = matches!(token.kind, TokenKind::Word | TokenKind::Quoted);
             let alone = !is(at.checked_sub(1), b'.') && !is(Some(at + 1), b'.') && !is(Some(at + 1), b'(');
-            let name = || unquote(token.text(sql), token.kind, self.dialect).to_lowercase();
-            let variable = if named && alone { self.locals.get(&name()) } else { None };
+            let name = || token.unquoted(sql, self.dialect).to_lowercase();
+            let variable = if token.is_name() && alone { self.locals.get(&name()) } else { None };
             variable.map(|variable| (1, value(variable)))
         })
     }
 }
 
-type Followed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Stop>> + 'a>>;
+type Followed<'a, T> = Pin<Box<dyn Future<Output = Result<T, NotFollowed>> + 'a>>;
 
 struct Follower {
     session: Session,
@@ -188,7 +192,7 @@ struct Follower {
     steps: usize,
     prepared: HashMap<String, String>,
     procedures: HashMap<String, (String, Dialect)>,
-    /// What the statement at hand runs, so far.
+    /// What the current statement runs, so far.
     runs: Vec<String>,
 }
 
@@ -198,27 +202,27 @@ impl Follower {
         &'a mut self,
         steps: &'a [Step],
         text: &'a str,
-        place: &'a mut Place,
+        frame: &'a mut Frame,
         depth: usize,
     ) -> Followed<'a, Option<String>> {
         Box::pin(async move {
             for step in steps {
                 let leaves = match step {
                     Step::Run(span) => {
-                        self.simple(span.of(text), place, depth).await?;
+                        self.simple(span.of(text), frame, depth).await?;
                         None
                     }
                     Step::Leave(label) => Some(label.clone()),
-                    Step::Block(block) => self.block(block, text, place, depth).await?,
+                    Step::Block(block) => self.block(block, text, frame, depth).await?,
                     Step::If(branches) => {
                         let mut leaves = None;
                         for (condition, steps) in branches {
                             let holds = match condition {
-                                Some(condition) => self.holds(condition.of(text), place).await?,
+                                Some(condition) => self.holds(condition.of(text), frame).await?,
                                 None => true,
                             };
                             if holds {
-                                leaves = self.steps(steps, text, place, depth).await?;
+                                leaves = self.steps(steps, text, frame, depth).await?;
                                 break;
                             }
                         }
@@ -226,8 +230,8 @@ impl Follower {
                     }
                     Step::While(condition, steps) => {
                         let mut leaves = None;
-                        while leaves.is_none() && self.holds(condition.of(text), place).await? {
-                            leaves = self.steps(steps, text, place, depth).await?;
+                        while leaves.is_none() && self.holds(condition.of(text), frame).await? {
+                            leaves = self.steps(steps, text, frame, depth).await?;
                         }
                         leaves
                     }
@@ -244,88 +248,85 @@ impl Follower {
         &mut self,
         block: &Block,
         text: &str,
-        place: &mut Place,
+        frame: &mut Frame,
         depth: usize,
-    ) -> Result<Option<String>, Stop> {
-        let before = (place.locals.clone(), place.passes_errors);
-        place.passes_errors |= block.passes_errors;
-        let leaves = self.steps(&block.steps, text, place, depth).await?;
-        (place.locals, place.passes_errors) = before;
+    ) -> Result<Option<String>, NotFollowed> {
+        let before = (frame.locals.clone(), frame.passes_errors);
+        frame.passes_errors |= block.passes_errors;
+        let leaves = self.steps(&block.steps, text, frame, depth).await?;
+        (frame.locals, frame.passes_errors) = before;
         Ok(leaves.filter(|label| *label != block.label))
     }
 
     /// Goes through a statement that may run others.
-    async fn simple(&mut self, sql: &str, place: &mut Place, depth: usize) -> Result<(), Stop> {
+    async fn simple(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
         self.steps += 1;
         if depth > DEEPEST || self.steps > MOST_STEPS {
-            return Err(Stop::unclear("It takes too many steps."));
+            return Err(NotFollowed::unclear("It takes too many steps."));
         }
-        let tokens = tokens(sql, place.dialect);
+        let tokens = tokens(sql, frame.dialect);
         let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
         let name = |at: usize| tokens.get(at).map_or_else(String::new, |token| token.text(sql).to_lowercase());
         let from =
             |at: usize| tokens.get(at).and_then(|token| sql.get(token.span.start as usize..)).unwrap_or_default();
         if is(0, "DECLARE") {
-            return self.declare(sql, &tokens, place).await;
+            return self.declare(sql, &tokens, frame).await;
         }
-        let tree = crate::ddl::parse(sql, place.dialect);
+        let tree = crate::ddl::parse(sql, frame.dialect);
         match tree.kind {
             Kind::Set => {
-                let own = |name: &str| place.locals.contains_key(name);
+                let own = |name: &str| frame.locals.contains_key(name);
                 let only_variables = matches!(&tree.body, Body::Set(assignments)
                     if assignments.iter().all(|one| one.scope == Scope::User || own(&one.name)));
                 if !only_variables {
                     self.runs.push(sql.to_owned());
                 }
                 // The plan refuses the others, such as those that would have this session replicate.
-                if only_variables || part(&tree, sql, place.dialect) == Part::Session {
-                    self.ask(&place.filled(sql, ToOwned::to_owned), place).await?;
+                if only_variables || part(&tree, sql, frame.dialect) == Part::Session {
+                    self.ask(&frame.filled(sql, ToOwned::to_owned), frame).await?;
                 }
                 if depth > 0 && !only_variables {
-                    self.reads_alike(place.dialect).await?;
+                    self.reads_alike(frame.dialect).await?;
                 }
             }
-            Kind::Query
-                if tokens.iter().any(|token| token.is_word(sql, "INTO") || token.kind == TokenKind::Punct(b':')) =>
-            {
-                let filled = place.filled(sql, ToOwned::to_owned);
-                match part(&tree, &filled, place.dialect) {
+            Kind::Query if tokens.iter().any(|token| token.is_word(sql, "INTO") || token.is_punct(b':')) => {
+                let filled = frame.filled(sql, ToOwned::to_owned);
+                match part(&tree, &filled, frame.dialect) {
                     Part::Foreign(_) => self.runs.push(sql.to_owned()),
-                    _ => drop(self.ask(&filled, place).await?),
+                    _ => drop(self.ask(&filled, frame).await?),
                 }
             }
             Kind::Deallocate | Kind::Use => {}
             Kind::Query | Kind::Show | Kind::Explain | Kind::Help | Kind::Do => {
-                if matches!(part(&tree, sql, place.dialect), Part::Foreign(_) | Part::Rows) {
+                if matches!(part(&tree, sql, frame.dialect), Part::Foreign(_) | Part::Rows) {
                     self.runs.push(sql.to_owned());
                 }
             }
             Kind::Prepare if is(2, "FROM") => {
-                let text = self.text(from(3), place).await?;
+                let text = self.text(from(3), frame).await?;
                 self.prepared.insert(name(1), text);
             }
             Kind::Execute if tokens.iter().any(|token| token.is_word(sql, "USING")) => {
-                return Err(Stop::unclear("It executes a text with parameters."));
+                return Err(NotFollowed::unclear("It executes a text with parameters."));
             }
             Kind::Execute => {
                 let text = match is(1, "IMMEDIATE") {
-                    true => self.text(from(2), place).await?,
+                    true => self.text(from(2), frame).await?,
                     false => match self.prepared.get(&name(1)) {
                         Some(text) => text.clone(),
-                        None => return Err(Stop::unclear("Its text was not prepared in this migration.")),
+                        None => return Err(NotFollowed::unclear("Its text was not prepared in this migration.")),
                     },
                 };
                 // It does not see the program's variables.
-                let mut outside = Place::new(place.database.clone(), place.dialect);
-                outside.passes_errors = place.passes_errors;
+                let mut outside = frame.without_locals();
                 let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
                 Box::pin(self.simple(text, &mut outside, depth + 1)).await?;
             }
-            Kind::Compound => self.program(sql, place, &[], depth).await?,
+            Kind::Compound => self.program(sql, frame, &[], depth).await?,
             Kind::CreateProcedure => {
                 if let Some(name) = tree.objects.first() {
-                    let name = name.qualified(place.database.as_deref()).to_lowercase();
-                    self.procedures.insert(name, (sql.to_owned(), place.dialect));
+                    let name = name.qualified(frame.database.as_deref()).to_lowercase();
+                    self.procedures.insert(name, (sql.to_owned(), frame.dialect));
                 }
                 if depth > 0 {
                     self.runs.push(sql.to_owned());
@@ -333,9 +334,9 @@ impl Follower {
             }
             Kind::Call => {
                 let before = self.runs.len();
-                match self.call(sql, &tokens, place, depth).await {
+                match self.call(sql, &tokens, frame, depth).await {
                     // What cannot be followed may run as it is, where it changes rows only.
-                    Err(Stop::Unclear(_)) if depth == 0 && self.only_changes_rows(sql, place) => {
+                    Err(NotFollowed::Unclear(_)) if depth == 0 && self.only_changes_rows(sql, frame) => {
                         self.runs.truncate(before);
                         self.runs.push(sql.to_owned());
                         self.changes_rows = true;
@@ -343,22 +344,22 @@ impl Follower {
                     called => called?,
                 }
             }
-            Kind::Unknown => return Err(Stop::unclear(&format!("It runs `{}`.", crate::sql::first_words(sql)))),
+            Kind::Unknown => return Err(NotFollowed::unclear(&format!("It runs `{}`.", crate::sql::first_words(sql)))),
             kind => {
                 let changes_rows = kind.class() == Class::Dml;
-                let sql = if changes_rows { self.with_values(sql, place).await? } else { sql.to_owned() };
-                if matches!(part(&tree, &sql, place.dialect), Part::Foreign(_)) {
+                let sql = if changes_rows { self.with_values(sql, frame).await? } else { sql.to_owned() };
+                if matches!(part(&tree, &sql, frame.dialect), Part::Foreign(_)) {
                     self.runs.push(sql);
                     return Ok(());
                 }
-                let played = is_played(kind, &sql, place.dialect);
+                let played = is_played(kind, &sql, frame.dialect);
                 if played && tree.body == Body::Opaque {
-                    return Err(Stop::unclear(&format!(
+                    return Err(NotFollowed::unclear(&format!(
                         "`{}` could not be read whole.",
                         crate::sql::first_words(&sql)
                     )));
                 }
-                if played && !self.played(&sql, &tree.touched(), place).await? {
+                if played && !self.played(&sql, &tree.touched(), frame).await? {
                     return Ok(());
                 }
                 self.changes_rows |= changes_rows;
@@ -369,35 +370,40 @@ impl Follower {
     }
 
     /// Runs a block, or a procedure with these arguments.
-    async fn program(&mut self, sql: &str, place: &mut Place, arguments: &[&str], depth: usize) -> Result<(), Stop> {
-        let program = program(sql, place.dialect).map_err(|part| {
+    async fn program(
+        &mut self,
+        sql: &str,
+        frame: &mut Frame,
+        arguments: &[&str],
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let program = program(sql, frame.dialect).map_err(|part| {
             let words = crate::sql::first_words(sql.get(part.start as usize..).unwrap_or_default());
-            Stop::unclear(&format!("`{words}` is not followed."))
+            NotFollowed::unclear(&format!("`{words}` is not followed."))
         })?;
-        let mut inner = Place::new(place.database.clone(), place.dialect);
-        inner.passes_errors = place.passes_errors;
+        let mut inner = frame.without_locals();
         if program.parameters.len() != arguments.len() {
-            return Err(Stop::unclear("It is called with another number of arguments than it has parameters."));
+            return Err(NotFollowed::unclear("It is called with another number of arguments than it has parameters."));
         }
         for (parameter, argument) in program.parameters.iter().zip(arguments) {
             let variable = self.variable();
-            self.ask(&format!("SET {variable} = {}", place.filled(argument, ToOwned::to_owned)), place).await?;
+            self.ask(&format!("SET {variable} = {}", frame.filled(argument, ToOwned::to_owned)), frame).await?;
             inner.locals.insert(parameter.clone(), variable);
         }
         self.block(&program.body, sql, &mut inner, depth + 1).await.map(|_| ())
     }
 
-    async fn call(&mut self, sql: &str, tokens: &[Token], place: &mut Place, depth: usize) -> Result<(), Stop> {
-        let open = tokens.iter().position(|token| token.kind == TokenKind::Punct(b'(')).unwrap_or(tokens.len());
+    async fn call(&mut self, sql: &str, tokens: &[Token], frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
+        let open = tokens.iter().position(|token| token.is_punct(b'(')).unwrap_or(tokens.len());
         let names: Vec<String> = tokens[1..open]
             .iter()
-            .filter(|token| token.kind != TokenKind::Punct(b'.'))
-            .map(|token| unquote(token.text(sql), token.kind, place.dialect).into_owned())
+            .filter(|token| !token.is_punct(b'.'))
+            .map(|token| token.unquoted(sql, frame.dialect).into_owned())
             .collect();
         let (database, name) = match names.as_slice() {
-            [name] => (place.database.clone().unwrap_or_default(), name),
+            [name] => (frame.database.clone().unwrap_or_default(), name),
             [database, name] => (database.clone(), name),
-            _ => return Err(Stop::unclear("It calls no procedure.")),
+            _ => return Err(NotFollowed::unclear("It calls no procedure.")),
         };
         let (text, dialect) = match self.procedures.get(&format!("{database}.{name}").to_lowercase()) {
             Some(known) => known.clone(),
@@ -406,41 +412,40 @@ impl Follower {
                 let rows = self.session.query(&show).await?;
                 let shown = rows.first().map(|row| Ok::<_, ClusterError>((row.get(1)?, row.get(2)?)));
                 let (mode, text): (String, Option<String>) = shown.transpose()?.unwrap_or_default();
-                let text = text.ok_or_else(|| Stop::unclear("The account may not read the procedure's definition."))?;
-                (text, place.dialect.with_sql_mode(&mode))
+                let text =
+                    text.ok_or_else(|| NotFollowed::unclear("The account may not read the procedure's definition."))?;
+                (text, frame.dialect.with_sql_mode(&mode))
             }
         };
-        if dialect != place.dialect {
-            return Err(Stop::unclear("The procedure was made under another sql_mode."));
+        if dialect != frame.dialect {
+            return Err(NotFollowed::unclear("The procedure was made under another sql_mode."));
         }
         let arguments = arguments(sql, tokens.get(open..).unwrap_or_default());
-        let mut inside = Place::new(Some(database), dialect);
-        inside.passes_errors = place.passes_errors;
         // Arguments may name variables of the caller.
-        inside.locals.clone_from(&place.locals);
+        let mut inside = Frame { database: Some(database), ..frame.clone() };
         Box::pin(self.program(&text, &mut inside, &arguments, depth)).await
     }
 
     /// Whether a call names a procedure that the migration has made, and that changes rows only.
-    fn only_changes_rows(&self, sql: &str, place: &Place) -> bool {
-        let Some((home, name)) = called(sql, place.dialect) else { return false };
-        let home = home.or_else(|| place.database.clone()).unwrap_or_default();
+    fn only_changes_rows(&self, sql: &str, frame: &Frame) -> bool {
+        let Some((home, name)) = called(sql, frame.dialect) else { return false };
+        let home = home.or_else(|| frame.database.clone()).unwrap_or_default();
         let known = self.procedures.get(&format!("{home}.{name}").to_lowercase());
         known.is_some_and(|(text, dialect)| changes(text, *dialect).is_some())
     }
 
     /// `DECLARE a, b INT DEFAULT 0`
-    async fn declare(&mut self, sql: &str, tokens: &[Token], place: &mut Place) -> Result<(), Stop> {
+    async fn declare(&mut self, sql: &str, tokens: &[Token], frame: &mut Frame) -> Result<(), NotFollowed> {
         let default = tokens.iter().position(|token| token.is_word(sql, "DEFAULT"));
         let value = default.and_then(|at| tokens.get(at + 1)).map_or("NULL", |token| &sql[token.span.start as usize..]);
-        let value = place.filled(value, ToOwned::to_owned);
+        let value = frame.filled(value, ToOwned::to_owned);
         let mut rest = tokens.get(1..).unwrap_or_default();
         while let [name, more @ ..] = rest {
             let variable = self.variable();
-            self.ask(&format!("SET {variable} = {value}"), place).await?;
-            place.locals.insert(unquote(name.text(sql), name.kind, place.dialect).to_lowercase(), variable);
+            self.ask(&format!("SET {variable} = {value}"), frame).await?;
+            frame.locals.insert(name.unquoted(sql, frame.dialect).to_lowercase(), variable);
             match more {
-                [comma, others @ ..] if comma.kind == TokenKind::Punct(b',') => rest = others,
+                [comma, others @ ..] if comma.is_punct(b',') => rest = others,
                 _ => break,
             }
         }
@@ -453,72 +458,73 @@ impl Follower {
     }
 
     /// Whether a condition holds.
-    async fn holds(&mut self, condition: &str, place: &Place) -> Result<bool, Stop> {
+    async fn holds(&mut self, condition: &str, frame: &Frame) -> Result<bool, NotFollowed> {
         self.steps += 1;
         if self.steps > MOST_STEPS {
-            return Err(Stop::unclear("It takes too many steps."));
+            return Err(NotFollowed::unclear("It takes too many steps."));
         }
-        let condition = place.filled(condition, ToOwned::to_owned);
-        let rows = self.ask(&format!("SELECT IF(({condition}), 1, 0)"), place).await?;
+        let condition = frame.filled(condition, ToOwned::to_owned);
+        let rows = self.ask(&format!("SELECT IF(({condition}), 1, 0)"), frame).await?;
         Ok(rows.scalar::<i64>()? == Some(1))
     }
 
     /// The text that an expression comes to.
-    async fn text(&mut self, expression: &str, place: &Place) -> Result<String, Stop> {
-        let expression = place.filled(expression, ToOwned::to_owned);
-        let rows = self.ask(&format!("SELECT {expression}"), place).await?;
-        rows.scalar::<Option<String>>()?.flatten().ok_or_else(|| Stop::unclear("The text that it prepares is NULL."))
+    async fn text(&mut self, expression: &str, frame: &Frame) -> Result<String, NotFollowed> {
+        let expression = frame.filled(expression, ToOwned::to_owned);
+        let rows = self.ask(&format!("SELECT {expression}"), frame).await?;
+        rows.scalar::<Option<String>>()?
+            .flatten()
+            .ok_or_else(|| NotFollowed::unclear("The text that it prepares is NULL."))
     }
 
     /// A row change with the values of the program's variables in it.
-    async fn with_values(&mut self, sql: &str, place: &Place) -> Result<String, Stop> {
+    async fn with_values(&mut self, sql: &str, frame: &Frame) -> Result<String, NotFollowed> {
         let mut values = BTreeMap::new();
-        for variable in place.locals.values() {
+        for variable in frame.locals.values() {
             let rows = self.session.query(&format!("SELECT QUOTE({variable})")).await?;
             values.insert(variable.clone(), rows.scalar::<String>()?.unwrap_or_default());
         }
-        Ok(place.filled(sql, |variable| values.get(variable).cloned().unwrap_or_default()))
+        Ok(frame.filled(sql, |variable| values.get(variable).cloned().unwrap_or_default()))
     }
 
     /// Whether the server reads quotes in this session as the text was read here.
-    async fn reads_alike(&mut self, dialect: Dialect) -> Result<(), Stop> {
+    async fn reads_alike(&mut self, dialect: Dialect) -> Result<(), NotFollowed> {
         match reads_alike(&mut self.session, dialect).await? {
             true => Ok(()),
-            false => Err(Stop::unclear("The server reads its quotes in another sql_mode.")),
+            false => Err(NotFollowed::unclear("The server reads its quotes in another sql_mode.")),
         }
     }
 
     /// Asks the server in a transaction in which nothing can be written.
-    async fn ask(&mut self, sql: &str, place: &Place) -> Result<Rows, Stop> {
-        let tokens = tokens(sql, place.dialect);
+    async fn ask(&mut self, sql: &str, frame: &Frame) -> Result<Rows, NotFollowed> {
+        let tokens = tokens(sql, frame.dialect);
         let reads = |(at, token): (usize, &Token)| {
-            (token.is_word(sql, "FROM") || token.is_word(sql, "JOIN"))
+            token.is_any(sql, &["FROM", "JOIN"])
                 && tokens.get(at + 1).is_some_and(|next| {
-                    next.kind != TokenKind::Punct(b'(')
-                        && !["information_schema", "dual", "mysql"].iter().any(|word| next.is_word(sql, word))
+                    !next.is_punct(b'(') && !next.is_any(sql, &["information_schema", "dual", "mysql"])
                 })
         };
         if self.changes_rows && tokens.iter().enumerate().any(reads) {
-            return Err(Stop::unclear("It reads rows, and the migration changes rows before it."));
+            return Err(NotFollowed::unclear("It reads rows, and the migration changes rows before it."));
         }
         let sql = self.as_changed(sql, &tokens).await?;
-        let home = place.database.as_ref().map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
+        let home = frame.database.as_ref().map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
         self.session.query_all(&format!("{home}START TRANSACTION READ ONLY")).await?;
-        let answer = evaluate(&mut self.session, &sql, place.dialect, place.database.as_deref()).await;
+        let answer = evaluate(&mut self.session, &sql, frame.dialect, frame.database.as_deref()).await;
         if self.session.is_usable() {
             self.session.query("ROLLBACK").await?;
             // What is made here must never reach the other nodes.
             still_on_trial(&mut self.session).await?;
         }
         let evaluated =
-            |does: String| Stop::unclear(&format!("To know it, a text would have to be evaluated that {does}."));
+            |does: String| NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}."));
         answer?.map_err(evaluated)
     }
 
     /// The question with views in the place of `information_schema` that show the tables as the migration leaves them.
-    async fn as_changed(&mut self, sql: &str, tokens: &[Token]) -> Result<String, Stop> {
+    async fn as_changed(&mut self, sql: &str, tokens: &[Token]) -> Result<String, NotFollowed> {
         let views = |at: usize, token: &Token| {
-            let dot = tokens.get(at + 1).is_some_and(|next| next.kind == TokenKind::Punct(b'.'));
+            let dot = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'.'));
             let view =
                 tokens.get(at + 2).filter(|_| dot && unquoted(token, sql).eq_ignore_ascii_case("information_schema"));
             view.map(|view| unquoted(view, sql).to_uppercase())
@@ -542,7 +548,7 @@ impl Follower {
     }
 
     /// Makes the view that stands for one of `information_schema`; not where it does not speak of tables.
-    async fn view(&mut self, scratch: &str, name: &str) -> Result<bool, Stop> {
+    async fn view(&mut self, scratch: &str, name: &str) -> Result<bool, NotFollowed> {
         let sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = 'information_schema' AND \
                    table_name = ? ORDER BY ordinal_position";
         let rows = self.session.query_with(sql, (name,)).await?;
@@ -582,8 +588,13 @@ impl Follower {
 
     /// Plays a schema change on copies of its tables. Says whether it counts: not when the server refuses it and the program
     /// passes over errors.
-    async fn played(&mut self, sql: &str, names: &[crate::ddl::ast::ObjectName], place: &Place) -> Result<bool, Stop> {
-        let home = place.database.as_deref();
+    async fn played(
+        &mut self,
+        sql: &str,
+        names: &[crate::ddl::ast::ObjectName],
+        frame: &Frame,
+    ) -> Result<bool, NotFollowed> {
+        let home = frame.database.as_deref();
         for name in names {
             let Some(database) = name.database_or(home) else { return Ok(true) };
             self.twin.add(&mut self.session, database, true).await?;
@@ -598,9 +609,9 @@ impl Follower {
         self.twin.add(&mut self.session, home, true).await?;
         let scratch = self.twin.of(home).cloned().unwrap_or_default();
         self.session.query(&format!("USE {}", quote_name(&scratch))).await?;
-        let sql = self.twin.renamed(sql, place.dialect);
+        let sql = self.twin.renamed(sql, frame.dialect);
         match self.session.one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), LIMIT).await {
-            Err(ClusterError::Server { .. }) if place.passes_errors => Ok(false),
+            Err(ClusterError::Server { .. }) if frame.passes_errors => Ok(false),
             // The plan says so in its place.
             Ok(_) | Err(ClusterError::Server { .. }) => Ok(true),
             Err(error) => Err(error.into()),

@@ -35,10 +35,7 @@ pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
         found.extend(Kept::of(&database, &table, column.as_deref(), &comment));
     }
     session.close().await;
-    found.sort_by(|one, other| {
-        let key = |kept: &Kept| (std::cmp::Reverse(kept.label.term.dropped), kept.was());
-        key(one).cmp(&key(other))
-    });
+    found.sort_by_key(|kept| (std::cmp::Reverse(kept.label.term.dropped), kept.was()));
     Ok(found)
 }
 
@@ -93,8 +90,7 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
         };
         notes.push(format!("Rows that were written since the drop hold {value} in it."));
         if kept.label.no_default {
-            let (table, column) =
-                (format!("{}.{}", quote_name(&today.database), quote_name(&today.table)), quote_name(wanted));
+            let (table, column) = (today.quoted(), quote_name(wanted));
             notes.push(format!(
                 "It had no default, and keeps the one that it got, so that writes go on which do not name it. Once all name it, this \
                  removes it: ALTER TABLE {table} ALTER COLUMN {column} DROP DEFAULT"

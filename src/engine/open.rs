@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// How long a look may wait for what the cluster has committed. A statement in TOI holds up reads as well as heartbeats.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The run that is open, and whether somebody is at work on it. `None` where there is none, or no journal yet.
+/// The run that is open, and whether a process is working on it. `None` where there is none, or no journal yet.
 ///
 /// # Errors
 /// When the journal cannot be read.
@@ -55,7 +55,7 @@ async fn look(connector: &Connector, settings: &Settings, rivals: bool) -> Resul
             Ok(Some(described(&mut journal, run, life).await?))
         }
         Ok(found) => found.map(|_| None),
-        // Somebody's statement is at work on all nodes, most likely that of the run.
+        // Somebody's statement runs on all nodes, most likely that of the run.
         Err(_) => {
             let mut journal = Journal::as_known(connector.clone(), database);
             let run = match found(&mut journal, rivals).await? {

@@ -22,7 +22,7 @@ const NEEDS_MORE: [u16; 2] = [1845, 1846];
 
 /// What the server did with a statement.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct PlayResult {
     /// Why it refuses it, in its own words.
     pub(super) refused: Option<Reason>,
     /// How it ran it; `None` where there is only one way.
@@ -32,7 +32,7 @@ pub(super) struct Seen {
 }
 
 /// By the number of the statement. One that is not here was not played.
-pub(super) type Shown = BTreeMap<usize, Seen>;
+pub(super) type PlayResults = BTreeMap<usize, PlayResult>;
 
 /// Plays the statements on a node.
 ///
@@ -45,7 +45,7 @@ pub(super) async fn play(
     drafts: &[Draft],
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
-) -> Result<Shown, ClusterError> {
+) -> Result<PlayResults, ClusterError> {
     let mut session = on_trial(connector, node).await?;
     let mut player = Player {
         twin: Twin::new(&mut session, settings).await?,
@@ -56,7 +56,7 @@ pub(super) async fn play(
         unlike: BTreeSet::new(),
         routines: BTreeSet::new(),
         lost: false,
-        shown: Shown::new(),
+        shown: PlayResults::new(),
     };
     let played = player.all(&mut session, drafts, tables).await;
     player.twin.end(session).await?;
@@ -65,7 +65,7 @@ pub(super) async fn play(
 
 struct Player {
     twin: Twin,
-    /// How the statement at hand was read.
+    /// How the current statement was read.
     dialect: Dialect,
     /// How the server reads in this session, as far as that was asked.
     mode: Option<Dialect>,
@@ -79,7 +79,7 @@ struct Player {
     routines: BTreeSet<String>,
     /// Something was not played that any table may depend on.
     lost: bool,
-    shown: Shown,
+    shown: PlayResults,
 }
 
 impl Player {
@@ -225,7 +225,7 @@ impl Player {
         match self.cheapest(session, draft, &sql).await {
             Ok(way) => {
                 let leaves = self.left(session, draft).await?;
-                self.shown.insert(draft.index, Seen { refused: None, way, leaves });
+                self.shown.insert(draft.index, PlayResult { refused: None, way, leaves });
                 Ok(())
             }
             Err(error) => self.refused(session, draft, error).await,
@@ -330,8 +330,8 @@ impl Player {
         if !of_the_twin && !OF_THE_NODE.contains(&code) {
             let message = self.twin.real(&message);
             let text = sentence(format!("The server refuses this statement with error {code}: {message}"));
-            let reason = Reason { code: "refused-by-server".to_owned(), text };
-            self.shown.insert(draft.index, Seen { refused: Some(reason), ..Seen::default() });
+            let reason = Reason::new("refused-by-server", text);
+            self.shown.insert(draft.index, PlayResult { refused: Some(reason), ..PlayResult::default() });
         }
         // What the statements after it find in its tables is not what the migration would leave.
         let names: Vec<TableName> = draft.tables.iter().chain(&draft.mentions).map(|name| self.fold(name)).collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
 use crate::plan::beyond_reading;
-use crate::sql::{Dialect, TokenKind, UNSAFE_CHARSETS, tokens, unquote};
+use crate::sql::{Dialect, UNSAFE_CHARSETS, tokens};
 use crate::verify::SYSTEM_DATABASES;
 
 /// How long one statement may take; on empty tables it takes milliseconds.
@@ -91,9 +91,8 @@ async fn calls_stored_function(session: &mut Session, sql: &str, dialect: Dialec
     let tokens = tokens(sql, dialect);
     let names: BTreeSet<String> = tokens
         .windows(2)
-        .filter(|pair| pair[1].kind == TokenKind::Punct(b'('))
-        .filter(|pair| matches!(pair[0].kind, TokenKind::Word | TokenKind::Quoted))
-        .map(|pair| quote_text(&unquote(pair[0].text(sql), pair[0].kind, dialect)))
+        .filter(|pair| pair[0].is_name() && pair[1].is_punct(b'('))
+        .map(|pair| quote_text(&pair[0].unquoted(sql, dialect)))
         .collect();
     if names.is_empty() {
         return Ok(false);
@@ -111,16 +110,14 @@ fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)>
     if !tokens.iter().any(|token| token.is_word(sql, "FROM")) {
         return Vec::new();
     }
-    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.kind == TokenKind::Punct(byte));
+    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     let name = |at: usize| {
-        let token = tokens.get(at).filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted))?;
-        Some(unquote(token.text(sql), token.kind, dialect).into_owned())
+        let token = tokens.get(at).filter(|token| token.is_name())?;
+        Some(token.unquoted(sql, dialect).into_owned())
     };
     let begins = |at: &usize| {
         let before = at - 1;
-        is(before, b',')
-            || is(before, b'(')
-            || ["FROM", "JOIN", "STRAIGHT_JOIN", "OJ"].iter().any(|word| tokens[before].is_word(sql, word))
+        is(before, b',') || is(before, b'(') || tokens[before].is_any(sql, &["FROM", "JOIN", "STRAIGHT_JOIN", "OJ"])
     };
     let table = |at: usize| {
         let first = name(at)?;
@@ -129,8 +126,9 @@ fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)>
             None => (home.to_owned(), first),
         })
     };
-    let tells = |(home, _): &(String, String)| SYSTEM_DATABASES.iter().any(|system| home.eq_ignore_ascii_case(system));
-    (1..tokens.len()).filter(begins).filter_map(table).filter(|table| !tells(table)).collect()
+    let is_system =
+        |(home, _): &(String, String)| SYSTEM_DATABASES.iter().any(|system| home.eq_ignore_ascii_case(system));
+    (1..tokens.len()).filter(begins).filter_map(table).filter(|table| !is_system(table)).collect()
 }
 
 /// Makes a setting of a migration as a run will make it: for a limited time, and texts are in UTF-8 after it. Says why not where it would
@@ -199,9 +197,9 @@ pub(super) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
         if !matches!(word.rsplit('.').next(), Some("ENGINE" | "STORAGE_ENGINE" | "DEFAULT_STORAGE_ENGINE")) {
             return true;
         }
-        let is_set = tokens.get(at + 1).is_some_and(|next| next.kind == TokenKind::Punct(b'='));
+        let is_set = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'='));
         let Some(value) = tokens.get(at + 1 + usize::from(is_set)) else { return true };
-        let engine = unquote(value.text(sql), value.kind, dialect).to_ascii_uppercase();
+        let engine = value.unquoted(sql, dialect).to_ascii_uppercase();
         // Else a column has that name.
         if is_set { ENGINES.contains(&engine.as_str()) } else { !ELSEWHERE.contains(&engine.as_str()) }
     })

@@ -7,7 +7,7 @@ use super::trial::{LIMIT, has_safe_engines, unreplicated};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::ddl::model::Settings;
 use crate::plan::facts::TableName;
-use crate::sql::{Dialect, Token, TokenKind, replaced, tokens, unquote};
+use crate::sql::{Dialect, Token, replaced, tokens};
 use crate::verify::SCRATCH_PREFIX;
 
 /// Drops what a twin has left whose process was killed. Names end in the number of the session that made them.
@@ -144,7 +144,7 @@ impl Twin {
         Ok(())
     }
 
-    /// Drops what was made. A session that was interrupted may still be at work: another one drops it then, once it is gone.
+    /// Drops what was made. A session that was interrupted may still run a statement: another one drops it then, once it is gone.
     pub(super) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
@@ -178,20 +178,15 @@ impl Twin {
             Err(error) => return Err(error),
         };
         // A copy must not write files in places of the real table's, nor reach other servers.
-        if !has_safe_engines(&shown, Dialect { ansi_quotes: false, ..self.settings.dialect }) {
-            return Ok(Likeness::None);
-        }
-        if ["DATA DIRECTORY", "INDEX DIRECTORY", "CONNECTION="].iter().any(|word| shown.contains(word)) {
-            return Ok(Likeness::None);
-        }
-        if partitions(&shown) > PARTITIONS {
+        let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
+        let elsewhere = ["DATA DIRECTORY", "INDEX DIRECTORY", "CONNECTION="].iter().any(|word| shown.contains(word));
+        if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > PARTITIONS {
             return Ok(Likeness::None);
         }
         session.query(&format!("USE {}", quote_name(scratch))).await?;
         // The tables of a MERGE table are not here; without any it is as good. They are the last of its options.
         let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
-        let create = self
-            .renamed(&shown[..alone.unwrap_or(shown.len())], Dialect { ansi_quotes: false, ..self.settings.dialect });
+        let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
         let made = match self.run(session, &create, true).await {
             // It is here already.
             Err(ClusterError::Server { code: EXISTS, .. }) => Ok(()),
@@ -319,11 +314,8 @@ impl Twin {
     pub(super) fn named(&self, sql: &str, dialect: Dialect) -> (BTreeSet<String>, BTreeSet<String>) {
         let tokens = tokens(sql, dialect);
         let (mut before, mut elsewhere) = (BTreeSet::new(), BTreeSet::new());
-        for (at, token) in tokens.iter().enumerate() {
-            if !matches!(token.kind, TokenKind::Word | TokenKind::Quoted) {
-                continue;
-            }
-            let name = self.fold(&unquote(token.text(sql), token.kind, dialect));
+        for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
+            let name = self.fold(&token.unquoted(sql, dialect));
             if self.names.contains_key(&name) {
                 if is_qualifier(&tokens, at) {
                     before.insert(name)
@@ -343,7 +335,7 @@ impl Twin {
             if !is_qualifier(&tokens, at) {
                 return None;
             }
-            let scratch = self.names.get(&self.fold(&unquote(token.text(sql), token.kind, dialect)))?;
+            let scratch = self.names.get(&self.fold(&token.unquoted(sql, dialect)))?;
             Some((1, quote_name(scratch)))
         })
     }
@@ -351,10 +343,8 @@ impl Twin {
 
 /// Whether a name stands before a dot, and none before it.
 fn is_qualifier(tokens: &[Token], at: usize) -> bool {
-    let is_dot =
-        |at: Option<usize>| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(b'.'));
-    let named = matches!(tokens[at].kind, TokenKind::Word | TokenKind::Quoted);
-    named && is_dot(Some(at + 1)) && !is_dot(at.checked_sub(1))
+    let is_dot = |at: Option<usize>| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(b'.'));
+    tokens[at].is_name() && is_dot(Some(at + 1)) && !is_dot(at.checked_sub(1))
 }
 
 /// How many partitions and subpartitions SHOW CREATE TABLE names, or counts.

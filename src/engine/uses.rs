@@ -85,7 +85,7 @@ pub async fn uses(
     answer.places = digests.places;
     answer.blind.extend(digests.blind);
     for file in files {
-        answer.places.push(from_file(file, &mut finder, read)?);
+        answer.places.push(read_queries(file, read, &mut |seen, source| finder.look(seen, source))?);
     }
     answer.queries = finder.end();
     if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
@@ -244,20 +244,15 @@ pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &
                 all.seen.extend(seen.into_iter().map(|seen| (source.clone(), seen)));
                 all.places.push(Place { source: source.clone(), ..place });
                 if cut > 0 {
-                    let why = format!("{cut} long queries are cut or missing.");
-                    all.blind.push(Blind { source, why, next: String::new() });
+                    all.blind.push(blind(source, format!("{cut} long queries are cut or missing."), ""));
                 }
             }
-            Ok(None) => all.blind.push(Blind {
+            Ok(None) => all.blind.push(blind(
                 source,
-                why: "It is off.".to_owned(),
-                next: "performance_schema = ON in the server's configuration switches it on, after a restart."
-                    .to_owned(),
-            }),
-            Err(error) => {
-                let next = error.grant().map(ToOwned::to_owned).unwrap_or_default();
-                all.blind.push(Blind { source, why: error.to_string(), next });
-            }
+                "It is off.",
+                "performance_schema = ON in the server's configuration switches it on, after a restart.",
+            )),
+            Err(error) => all.blind.push(blind(source, &error, error.grant().unwrap_or_default())),
         }
     }
     match Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving) {
@@ -269,15 +264,18 @@ pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &
                         all.places.push(Place { source, queries: kept.queries, since: kept.since });
                     }
                     Ok(None) => {}
-                    Err(error) => all.blind.push(Blind { source, why: error.to_string(), next: String::new() }),
+                    Err(error) => all.blind.push(blind(source, error, "")),
                 }
             }
         }
-        Err(error) => {
-            all.blind.push(Blind { source: "balancers".to_owned(), why: error.to_string(), next: String::new() });
-        }
+        Err(error) => all.blind.push(blind("balancers", error, "")),
     }
     all
+}
+
+/// A source that could not be read, why, and what to do about it.
+fn blind(source: impl Into<String>, why: impl ToString, next: &str) -> Blind {
+    Blind { source: source.into(), why: why.to_string(), next: next.to_owned() }
 }
 
 type OfNode = (Place, u64, Vec<Seen>);
@@ -308,11 +306,6 @@ async fn of_node(session: &mut Session, names: &[String]) -> Result<Option<OfNod
         .map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
     let seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
     Ok(Some((Place { source: String::new(), queries, since }, cut, seen)))
-}
-
-/// Reads a file of queries, whatever its size.
-fn from_file(file: &Path, finder: &mut Finder<'_>, read: &mut dyn FnMut(&str, u64)) -> Result<Place, Failure> {
-    read_queries(file, read, &mut |seen, source| finder.look(seen, source))
 }
 
 /// Reads the queries of a file one by one, `-` for standard input. `read` gets the number of bytes that were read so far.
@@ -391,12 +384,8 @@ async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
         let source = format!("userstat on {}", node.name);
         match counter {
             Ok(Some(counter)) => answer.counters.push(counter),
-            Ok(None) => answer.blind.push(Blind {
-                source,
-                why: "It is off.".to_owned(),
-                next: "SET GLOBAL userstat = ON switches it on.".to_owned(),
-            }),
-            Err(error) => answer.blind.push(Blind { source, why: error.to_string(), next: String::new() }),
+            Ok(None) => answer.blind.push(blind(source, "It is off.", "SET GLOBAL userstat = ON switches it on.")),
+            Err(error) => answer.blind.push(blind(source, error, "")),
         }
     }
 }
@@ -409,16 +398,19 @@ pub fn asked(name: &str, database: Option<&str>, dialect: Dialect) -> Result<Ask
     let parts: Vec<String> = if name.contains(['`', '"']) {
         let tokens = crate::sql::tokens(name, dialect.with_sql_mode("ANSI_QUOTES"));
         let names = tokens.iter().filter(|token| token.text(name) != ".");
-        names.map(|token| crate::sql::unquote(token.text(name), token.kind, dialect).into_owned()).collect()
+        names.map(|token| token.unquoted(name, dialect).into_owned()).collect()
     } else {
         name.split('.').map(ToOwned::to_owned).collect()
     };
-    let table = |database: &str, table: &str| TableName::new(database, table);
+
+    let asked = |database: &str, table: &str, member: Option<&String>| {
+        Ok(Asked { table: TableName::new(database, table), member: member.cloned() })
+    };
     match (parts.as_slice(), database) {
-        ([database, name, member], _) => Ok(Asked { table: table(database, name), member: Some(member.clone()) }),
-        ([name, member], Some(database)) => Ok(Asked { table: table(database, name), member: Some(member.clone()) }),
-        ([database, name], None) => Ok(Asked { table: table(database, name), member: None }),
-        ([name], Some(database)) => Ok(Asked { table: table(database, name), member: None }),
+        ([database, name, member], _) => asked(database, name, Some(member)),
+        ([name, member], Some(database)) => asked(database, name, Some(member)),
+        ([database, name], None) => asked(database, name, None),
+        ([name], Some(database)) => asked(database, name, None),
         _ => Err(Failure::usage(format!(
             "`{name}` is not the name of an object. Write DB.TABLE, DB.TABLE.COLUMN or DB.TABLE.INDEX."
         ))),

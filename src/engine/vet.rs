@@ -11,7 +11,7 @@ use super::planner::{CHECK_TIMEOUT, observe};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
 use crate::event::Event;
-use crate::plan::check::{self, Finding, Scene, Stage, Verdict};
+use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{TableName, seen_nodes};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
@@ -75,7 +75,7 @@ async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
         // As long as the questions take is long enough to see a pause; a longer look follows where there is one.
         let mut nodes = observe(&cx.nodes.connector, Duration::ZERO, Duration::ZERO).await;
         nodes.retain(|node| !cx.plan.without.contains(&node.node));
-        let scene = Scene {
+        let scene = CheckInput {
             nodes: &nodes,
             plan: cx.plan,
             balancers: cx.run.fleet.labels().count(),

@@ -6,7 +6,7 @@ use crate::sql::{ServerVersion, quote_text};
 
 /// What an account is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum AccountKind {
     /// `plan`, `status`, `verify`, `history`, `uses`: the server refuses it everything that changes something.
     Look,
     /// `apply` and all others.
@@ -52,7 +52,7 @@ const CHANGE: &[&str] = &[
 /// What SUPER no longer holds from 11.0 on; the names exist since 10.5.2.
 const ONCE_SUPER: &[&str] = &["BINLOG ADMIN", "CONNECTION ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
-impl Duty {
+impl AccountKind {
     /// The user that `schema init` proposes.
     pub const fn user(self) -> &'static str {
         match self {
@@ -78,7 +78,7 @@ impl Duty {
     }
 }
 
-/// Whether an account is read-only, like the one of [`Duty::Look`].
+/// Whether an account is read-only, like the one of [`AccountKind::Look`].
 pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
     let looks =
         |privilege: &String| [LOOK, &["TRIGGER", "USAGE", "SHOW DATABASES"]].concat().contains(&privilege.as_str());
@@ -91,7 +91,7 @@ pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
 pub(crate) fn as_changer(nodes: &mut [NodeObservation]) {
     for facts in nodes.iter_mut().filter_map(|node| node.facts.as_mut().ok()) {
         let servers = Servers { oldest: facts.version, trusts_creators: false };
-        facts.privileges = Ok(Duty::Change.privileges(servers).into_iter().map(str::to_owned).collect());
+        facts.privileges = Ok(AccountKind::Change.privileges(servers).into_iter().map(str::to_owned).collect());
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
     fn the_documentation_has_these_statements() {
         let page = include_str!("../../docs/privileges.md");
         let servers = Servers { oldest: ServerVersion::new(10, 11, 19), trusts_creators: false };
-        for duty in [Duty::Look, Duty::Change] {
+        for duty in [AccountKind::Look, AccountKind::Change] {
             let account = account(duty.user(), "%");
             for statement in [create_user(&account, "PASSWORD"), duty.grant(&account, servers)] {
                 let line = format!("\n{statement};\n");
@@ -138,8 +138,8 @@ mod tests {
     #[test]
     fn who_looks_is_given_nothing_that_changes() {
         let trusting = Servers { oldest: ServerVersion::new(11, 8, 9), trusts_creators: true };
-        assert!(!Duty::Look.privileges(trusting).contains(&"TRIGGER"));
+        assert!(!AccountKind::Look.privileges(trusting).contains(&"TRIGGER"));
         let old = Servers { oldest: ServerVersion::new(10, 4, 34), trusts_creators: false };
-        assert!(!Duty::Change.privileges(old).iter().any(|name| name.ends_with(" ADMIN")));
+        assert!(!AccountKind::Change.privileges(old).iter().any(|name| name.ends_with(" ADMIN")));
     }
 }

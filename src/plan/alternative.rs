@@ -22,10 +22,7 @@ pub fn alternatives(
         _ => return Vec::new(),
     };
     let mut found: Vec<Reason> = appended.map(at_the_end).into_iter().collect();
-    let in_steps = alter
-        .operations()
-        .filter_map(in_steps)
-        .map(|text| Reason { code: "expand-and-contract".to_owned(), text: text.to_owned() });
+    let in_steps = alter.operations().filter_map(in_steps).map(|text| Reason::new("expand-and-contract", text));
     found.extend(in_steps);
     found.dedup();
     if let Some(copy) = copy {
@@ -33,26 +30,23 @@ pub fn alternatives(
             copy.conditions().into_iter().map(|condition| format!(" --accept {}", condition.code)).collect();
         // By hand nobody would count the rows that a new unique key has dropped.
         let by_hand = if copy.adds_unique { String::new() } else { format!(", or by hand: {}", copy.command()) };
-        found.push(Reason {
-            code: COPY_TOOL.to_owned(),
-            text: format!(
+        found.push(Reason::new(
+            COPY_TOOL,
+            format!(
                 "Copy the table in chunks with triggers. That takes long and slows writes to the table, but causes no \
                  long stall: --method pt-osc{}{by_hand}",
                 accepts.concat(),
             ),
-        });
+        ));
     }
     found
 }
 
 /// The stall of a removal is that of its files, whenever it runs and under whatever name the table stands then.
 fn later() -> Reason {
-    Reason {
-        code: "rename-now-remove-later".to_owned(),
-        text: "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
-               stalls writes as long as now."
-            .to_owned(),
-    }
+    let text = "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
+                stalls writes as long as now.";
+    Reason::new("rename-now-remove-later", text)
 }
 
 /// New members after the old ones, where they move no old one's number.
@@ -61,13 +55,11 @@ fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
         Moves::Nothing => "which changes the definition only",
         _ => "which is cheaper",
     };
-    Reason {
-        code: APPEND_MEMBERS.to_owned(),
-        text: format!(
-            "Append the new members at the end instead, {what}: {sql} (Members sort by their place; ORDER BY FIELD(..) or a CASE \
-             gives another order.)"
-        ),
-    }
+    let text = format!(
+        "Append the new members at the end instead, {what}: {sql} (Members sort by their place; ORDER BY FIELD(..) or a CASE \
+         gives another order.)"
+    );
+    Reason::new(APPEND_MEMBERS, text)
 }
 
 /// The goal of an operation reached in steps that can each roll or run in TOI.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::alike::ends_alike;
 use super::draft::Apart;
-use super::{Draft, Drafter, Drafts, Method, Override, Part, PartOf, Situation, Way, build};
+use super::{Draft, Drafter, Drafts, Method, Override, Part, PartOf, Situation, Strategy, build};
 use crate::ddl::Preparation;
 use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
@@ -25,7 +25,7 @@ impl Drafter<'_> {
         let mut kept = kept.clone();
         let whole = self.draft_alike(catalog, situation.sizes, &mut kept)?;
         let kept = &kept;
-        if situation.wanted != Override::Auto || !situation.policy.allows(Way::Split) {
+        if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
             return Ok(whole);
         }
         let mut apart = kept.clone();

@@ -72,8 +72,7 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     let guarded = draft.tables.first().filter(|_| decision.guarded);
     let guards = guarded.and_then(|table| TableGuards::of(table, &draft.rolling.guards, situation.home));
     let mut late_checks = draft.late_checks;
-    let unchecked = situation.accepted.iter().any(|code| code == ROWS_UNCHECKED);
-    if decision.method == Method::Rsu && !unchecked {
+    if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Clients may have written such a row since, until the triggers were there.
         let what = "values that fit only one of the two schemas".to_owned();
         late_checks.extend(draft.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
@@ -141,12 +140,10 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
 
 fn taken_apart(part: PartOf) -> Reason {
     let PartOf { number, of, .. } = part;
-    Reason {
-        code: "taken-apart".to_owned(),
-        text: format!(
-            "Part {number} of {of}: the statement runs as {of}, which end in the same table, because these are cheaper, or can roll."
-        ),
-    }
+    let text = format!(
+        "Part {number} of {of}: the statement runs as {of}, which end in the same table, because these are cheaper, or can roll."
+    );
+    Reason::new("taken-apart", text)
 }
 
 /// Accepting this code lets a statement pass whose questions to the rows did not end in time.
@@ -166,12 +163,11 @@ fn in_the_way(obstacles: &[Reason]) -> Decision {
 
 /// A statement that changes rows runs in its place, unless it would be one huge transaction.
 fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
-    let decision =
-        |method, code: &str, text: String| Decision::new(method, vec![Reason { code: code.to_owned(), text }]);
+    let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
     if draft.weighs.is_none() && !draft.few && situation.rolling != Rolling::Offline {
         let text =
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
-        return decision(Method::Refuse, "rows-unread", text.to_owned());
+        return decision(Method::Refuse, "rows-unread", text);
     }
     let parts = draft.rows.as_ref().and_then(|rows| rows.parts.as_ref());
     // When a small table is joined with a large one, a few of its rows may match all rows of the other.
@@ -179,9 +175,8 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     let others = draft.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
     let divided = parts.is_some() && !lopsided;
-    let accepted = situation.accepted.iter().any(|code| code == LARGE_WRITE_SET);
     match size.rows.filter(|rows| *rows > ONE_TRANSACTION && !draft.fresh) {
-        Some(rows) if !divided && !draft.few && !accepted => {
+        Some(rows) if !divided && !draft.few && !situation.accepts(LARGE_WRITE_SET) => {
             let why = match &draft.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
                 Some(why) => why,
@@ -191,18 +186,17 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
                 "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot be run in parts: \
                  {why}. Change that, or accept the wait: --accept {LARGE_WRITE_SET}."
             );
-            Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, text) }
+            Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
         }
         Some(_) if divided && !draft.few => decision(
             Method::Rows,
             "rows-in-parts",
-            "It changes rows on one node in service, in small transactions along the primary key, each exactly once."
-                .to_owned(),
+            "It changes rows on one node in service, in small transactions along the primary key, each exactly once.",
         ),
         _ => decision(
             Method::Rows,
             "rows-in-place",
-            "It changes rows on one node in service, exactly once; they replicate by themselves.".to_owned(),
+            "It changes rows on one node in service, exactly once; they replicate by themselves.",
         ),
     }
 }
@@ -299,21 +293,17 @@ fn proposal(split: &Split) -> Reason {
             format!("{}; -- {algorithm}", part.sql.trim_end())
         })
         .collect();
-    Reason {
-        code: "split".to_owned(),
-        text: format!(
-            "Run it as {} statements, which end in the same table and are cheaper one by one; {price}: {}",
-            split.statements.len(),
-            each.join(" ")
-        ),
-    }
+    let text = format!(
+        "Run it as {} statements, which end in the same table and are cheaper one by one; {price}: {}",
+        split.statements.len(),
+        each.join(" ")
+    );
+    Reason::new("split", text)
 }
 
 fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     let refuse = |reasons: Vec<Reason>| Decision::new(Method::Refuse, reasons);
-    let note = |code: &str, text: &str| {
-        Decision::new(Method::Toi, vec![Reason { code: code.to_owned(), text: text.to_owned() }])
-    };
+    let note = |code: &str, text: &str| Decision::new(Method::Toi, vec![Reason::new(code, text)]);
     match &draft.part {
         Part::Foreign(reason) => return refuse(vec![reason.clone()]),
         Part::Session => {
@@ -339,7 +329,7 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     if draft.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in parts.";
-        return refuse(vec![Reason { code: LARGE_WRITE_SET.to_owned(), text: text.to_owned() }]);
+        return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
     }
     let stays_here = draft.stays_here.clone().map(|mut why| {
         if runs_triggers(draft, situation.sizes) {

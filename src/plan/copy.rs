@@ -55,7 +55,7 @@ pub(crate) fn table_copy(
     let mut objections: Vec<Reason> = Vec::new();
     let mut object = |code: &str, text: &str| {
         if objections.iter().all(|known| known.text != text) {
-            objections.push(Reason { code: code.to_owned(), text: text.to_owned() });
+            objections.push(Reason::new(code, text));
         }
     };
     let name = &alter.table;
@@ -288,19 +288,17 @@ fn dropped_and_added(alter: &AlterTable) -> bool {
 fn objection(operation: &Operation) -> Option<Objection> {
     const RENAME: Objection = "A column's rename changes definitions only: send it as a statement of its own. The tool \
                                finds renames with a pattern, and loses the values when it misses one.";
+    const PRIMARY_KEY: Objection =
+        "The tool follows deleted rows by the primary key; without it they could stay in the copy.";
+    const ORPHANS: Objection =
+        "Rows without a parent are left out of the copy without an error; add the foreign key afterwards.";
     Some(match operation {
         Operation::RenameTable(_) => "The tool itself gives the copy the table's name; rename the table afterwards.",
         Operation::RenameColumn { .. } => RENAME,
         Operation::ChangeColumn { old, column, .. } if !old.value.eq_ignore_ascii_case(&column.name.value) => RENAME,
-        Operation::DropPrimaryKey { .. } => {
-            "The tool follows deleted rows by the primary key; without it they could stay in the copy."
-        }
-        Operation::DropKey { name, .. } if name.value.eq_ignore_ascii_case("primary") => {
-            "The tool follows deleted rows by the primary key; without it they could stay in the copy."
-        }
-        Operation::AddForeignKey(_) => {
-            "Rows without a parent are left out of the copy without an error; add the foreign key afterwards."
-        }
+        Operation::DropPrimaryKey { .. } => PRIMARY_KEY,
+        Operation::DropKey { name, .. } if name.value.eq_ignore_ascii_case("primary") => PRIMARY_KEY,
+        Operation::AddForeignKey(_) => ORPHANS,
         Operation::DropForeignKey { .. } | Operation::DropConstraint { .. } => {
             "The tool gives the constraints of the copy other names, so this one is not found there; drop it in a statement \
              of its own, which changes definitions only."
@@ -308,9 +306,7 @@ fn objection(operation: &Operation) -> Option<Objection> {
         Operation::AddColumn { column, .. } if column.auto_increment => {
             "The numbers would be given in the order of the copy, and again to rows that are written meanwhile."
         }
-        Operation::AddColumn { column, .. } if column.references.is_some() => {
-            "Rows without a parent are left out of the copy without an error; add the foreign key afterwards."
-        }
+        Operation::AddColumn { column, .. } if column.references.is_some() => ORPHANS,
         Operation::AddColumn { column, .. }
             if column.nullable == Some(false) && column.default.is_none() && column.generated.is_none() =>
         {

@@ -1,12 +1,12 @@
 //! TOI, RSU, or neither: the decision, with every reason kept.
 
-use super::{Estimate, Method, Override, Policy, TableCopy, Way};
+use super::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::ddl::{Compatibility, Condition, Reason, Verdict};
 
 /// Where a roll could happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rolling {
-    /// No cluster is at hand: the plan assumes one that can roll, and says so.
+    /// There is no cluster to ask: the plan assumes one that can roll, and says so.
     Offline,
     /// This many nodes are in service now.
     Nodes(usize),
@@ -33,7 +33,7 @@ pub struct Question<'a> {
     pub new_column: bool,
     /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
     pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
-    /// Whether the tool is at hand; `None` where it does not take the table as it is.
+    /// Whether the tool is installed; `None` where it does not take the table as it is.
     pub copies: Option<bool>,
     /// What TOI would cost: the stall, and where the figure comes from.
     pub toi: Estimate,
@@ -84,10 +84,6 @@ pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
 /// more.
 const SHORT: f64 = 1.5;
 
-fn reason(code: &str, text: impl Into<String>) -> Reason {
-    Reason { code: code.to_owned(), text: text.into() }
-}
-
 /// Decides on one schema change.
 pub fn decide(question: &Question) -> Decision {
     let toi = toi_verdict(question);
@@ -114,75 +110,47 @@ struct Suitability {
 }
 
 impl Suitability {
-    fn new(acceptable: bool, reason: Reason, conditions: Vec<Condition>) -> Self {
-        Self { acceptable, reason, conditions, guarded: false }
+    fn yes(reason: Reason) -> Self {
+        Self { acceptable: true, reason, conditions: Vec::new(), guarded: false }
+    }
+
+    fn no(reason: Reason) -> Self {
+        Self { acceptable: false, ..Self::yes(reason) }
+    }
+
+    fn under(self, conditions: Vec<Condition>) -> Self {
+        Self { conditions, ..self }
     }
 }
 
 fn toi_verdict(question: &Question) -> Suitability {
     if let Some(reason) = question.stays_here {
         // No code accepts this away: nodes that differ are what all of this is to prevent.
-        return Suitability::new(false, reason.clone(), Vec::new());
+        return Suitability::no(reason.clone());
     }
     let limit = question.policy.max_stall.as_secs_f64();
     let Some(stall) = question.toi.stall_seconds else {
-        return Suitability {
-            acceptable: false,
-            reason: reason(
-                "stall-unknown",
-                "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
-                 time.",
-            ),
-            conditions: vec![write_stall("an unknown time")],
-            guarded: false,
-        };
+        let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
+                    time.";
+        return Suitability::no(Reason::new("stall-unknown", text)).under(vec![write_stall("an unknown time")]);
     };
     let worst = stall * question.uncertainty;
     // Many partitions, and files that are removed, make long what changes definitions only. What is as short as a TOI
     // statement gets is none of that, whatever the policy.
     if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
-        return Suitability {
-            acceptable: true,
-            reason: reason(
-                "toi-brief",
-                "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
-                 Transactions and SELECTs that use the table at that moment fail with error 1213 and must be retried; \
-                 the server retries single writes itself, unless wsrep_retry_autocommit is 0.",
-            ),
-            conditions: Vec::new(),
-            guarded: false,
-        };
+        let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
+                    Transactions and SELECTs that use the table at that moment fail with error 1213 and must be retried; \
+                    the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
+        return Suitability::yes(Reason::new("toi-brief", text));
     }
+    let wait = format!("about {}, at worst {}", seconds(stall), seconds(worst));
+    let allowed = seconds(limit);
     if worst <= limit {
-        return Suitability {
-            acceptable: true,
-            reason: reason(
-                "stall-within-policy",
-                format!(
-                    "In TOI the cluster's writes wait about {}, at worst {}; the policy allows {}.",
-                    seconds(stall),
-                    seconds(worst),
-                    seconds(limit)
-                ),
-            ),
-            conditions: Vec::new(),
-            guarded: false,
-        };
+        let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
+        return Suitability::yes(Reason::new("stall-within-policy", text));
     }
-    Suitability {
-        acceptable: false,
-        reason: reason(
-            "stall-over-policy",
-            format!(
-                "In TOI all writes of the cluster would wait about {}, at worst {}; the policy allows {}.",
-                seconds(stall),
-                seconds(worst),
-                seconds(limit)
-            ),
-        ),
-        conditions: vec![write_stall(&format!("about {}, at worst {}", seconds(stall), seconds(worst)))],
-        guarded: false,
-    }
+    let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
+    Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
 }
 
 fn write_stall(how_long: &str) -> Condition {
@@ -196,35 +164,23 @@ fn rsu_verdict(question: &Question) -> Suitability {
     if let Rolling::Nodes(nodes) = question.rolling
         && nodes <= question.policy.min_serving
     {
-        return Suitability {
-            acceptable: false,
-            reason: reason(
-                "too-few-nodes",
-                format!(
-                    "A roll takes one node out of service. Only {nodes} serve now, and the policy requires {} to stay.",
-                    question.policy.min_serving
-                ),
-            ),
-            // No code accepts this away: the last nodes are never drained.
-            conditions: Vec::new(),
-            guarded: false,
-        };
+        let text = format!(
+            "A roll takes one node out of service. Only {nodes} serve now, and the policy requires {} to stay.",
+            question.policy.min_serving
+        );
+        // No code accepts this away: the last nodes are never drained.
+        return Suitability::no(Reason::new("too-few-nodes", text));
     }
     if let Some(misfits) = question.misfits {
         // Nor this: the roll would stop after its first node.
-        return Suitability::new(false, misfits.clone(), Vec::new());
+        return Suitability::no(misfits.clone());
     }
     match question.rsu.verdict {
-        Verdict::Safe => Suitability {
-            acceptable: true,
-            reason: reason(
-                "roll-safe",
-                "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
-                 while the others serve.",
-            ),
-            conditions: Vec::new(),
-            guarded: false,
-        },
+        Verdict::Safe => Suitability::yes(Reason::new(
+            "roll-safe",
+            "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
+             while the others serve.",
+        )),
         Verdict::Conditional => conditional(question),
         Verdict::Unsafe => {
             let mut all = question.rsu.conditions.clone();
@@ -235,14 +191,14 @@ fn rsu_verdict(question: &Question) -> Suitability {
                     .to_owned(),
             });
             let text = "RSU is not safe: replication breaks while nodes have different schemas.";
-            Suitability::new(false, reason("roll-unsafe", text), all)
+            Suitability::no(Reason::new("roll-unsafe", text)).under(all)
         }
     }
 }
 
 /// Conditions are kept by triggers where that can be, and else by whoever has accepted them.
 fn conditional(question: &Question) -> Suitability {
-    let guards = question.unguardable.is_none() && question.policy.allows(Way::Guards);
+    let guards = question.unguardable.is_none() && question.policy.allows(Strategy::Guards);
     let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
     let conditions: Vec<Condition> =
         question.rsu.conditions.iter().filter(|condition| !kept(condition)).cloned().collect();
@@ -250,47 +206,39 @@ fn conditional(question: &Question) -> Suitability {
     if !open.is_empty() {
         let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
-        return Suitability::new(false, reason("roll-conditions-open", text), conditions);
+        return Suitability::no(Reason::new("roll-conditions-open", text)).under(conditions);
     }
     if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
-        return Suitability::new(true, reason("roll-conditions-accepted", text), conditions);
+        return Suitability::yes(Reason::new("roll-conditions-accepted", text)).under(conditions);
     }
     let text = "The old and the new schema are compatible while triggers refuse values that fit only one of them. So \
                 RSU changes one node after the other, out of rotation, while the others serve.";
-    Suitability { guarded: true, ..Suitability::new(true, reason("roll-guarded", text), conditions) }
+    Suitability { guarded: true, ..Suitability::yes(Reason::new("roll-guarded", text)).under(conditions) }
 }
 
 fn copy_verdict(copy: &TableCopy) -> Suitability {
-    Suitability {
-        acceptable: true,
-        reason: reason(
-            "copied-online",
-            "pt-online-schema-change copies the table in chunks while triggers keep the copy up to date. Then one \
-             statement swaps the tables. It takes long and slows every write to the table, but causes no long stall.",
-        ),
-        conditions: copy.conditions(),
-        guarded: false,
-    }
+    let text = "pt-online-schema-change copies the table in chunks while triggers keep the copy up to date. Then one \
+                statement swaps the tables. It takes long and slows every write to the table, but causes no long stall.";
+    Suitability::yes(Reason::new("copied-online", text)).under(copy.conditions())
 }
 
 fn filled_beside() -> Reason {
-    reason(
-        "filled-beside",
-        "A hidden column of the new type is filled in small parts while triggers keep it up to date. Then it takes the old column's name. \
-         Only definitions change at once, everywhere.",
-    )
+    let text = "A hidden column of the new type is filled in small parts while triggers keep it up to date. Then it takes the old column's name. \
+                Only definitions change at once, everywhere.";
+    Reason::new("filled-beside", text)
 }
 
 /// The tool cannot make this change.
 fn no_copy(objections: &[Reason]) -> Decision {
     let mut reasons = objections.to_vec();
-    reasons.push(reason("method-override", "--method pt-osc was given."));
+    reasons.push(Reason::new("method-override", "--method pt-osc was given."));
     Decision { alternatives: vec![leave_out_method()], ..Decision::new(Method::Refuse, reasons) }
 }
 
 fn leave_out_method() -> Reason {
-    reason("method-auto", "Leave out --method. Then the plan chooses a method that the policy allows, if there is one.")
+    let text = "Leave out --method. Then the plan chooses a method that the policy allows, if there is one.";
+    Reason::new("method-auto", text)
 }
 
 fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
@@ -303,16 +251,16 @@ fn accepting(codes: &[String]) -> String {
 }
 
 /// The answer, unless the policy forbids the way.
-fn permitted(question: &Question, way: Way, answer: Suitability) -> Suitability {
+fn permitted(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
     if !answer.acceptable || question.policy.allows(way) {
         return answer;
     }
     let text = format!("The policy forbids the method `{}` (forbid).", way.name());
-    Suitability::new(false, reason("way-forbidden", text), Vec::new())
+    Suitability::no(Reason::new("way-forbidden", text))
 }
 
 fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
-    let (toi, rsu) = (permitted(question, Way::Toi, toi), permitted(question, Way::Rsu, rsu));
+    let (toi, rsu) = (permitted(question, Strategy::Toi, toi), permitted(question, Strategy::Rsu, rsu));
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
     }
@@ -320,29 +268,30 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         let guarded = rsu.guarded;
         return Decision { guarded, ..Decision::new(Method::Rsu, vec![toi.reason, rsu.reason]) };
     }
-    if question.new_column && question.policy.allows(Way::NewColumn) {
+    if question.new_column && question.policy.allows(Strategy::NewColumn) {
         return Decision::new(Method::NewColumn, vec![toi.reason, rsu.reason, filled_beside()]);
     }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
-    if let (Some(Ok(copy)), Some(at_hand), true) = (question.copy, question.copies, question.policy.allows(Way::PtOsc))
+    if let (Some(Ok(copy)), Some(installed), true) =
+        (question.copy, question.copies, question.policy.allows(Strategy::PtOsc))
         && open_codes(&copy.conditions(), question.accepted).next().is_none()
     {
-        if at_hand {
+        if installed {
             let answer = copy_verdict(copy);
             let reasons = vec![toi.reason, rsu.reason, answer.reason];
             return Decision { conditions: answer.conditions, ..Decision::new(Method::PtOsc, reasons) };
         }
         let text = "Install Percona Toolkit on this machine (apt-get install percona-toolkit) and run the same command \
                     again: its pt-online-schema-change copies the table in chunks without a long stall.";
-        alternatives.push(reason(INSTALL_COPY_TOOL, text));
+        alternatives.push(Reason::new(INSTALL_COPY_TOOL, text));
     }
     if question.rsu.verdict == Verdict::Conditional && rsu.reason.code == "roll-conditions-open" {
         let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
-        alternatives.push(reason(
+        alternatives.push(Reason::new(
             "accept-conditions",
             format!("Roll it with RSU once the application meets the conditions: add {}.", accepting(&codes)),
         ));
-        if question.policy.allows(Way::Rsu) {
+        if question.policy.allows(Strategy::Rsu) {
             open = codes;
         }
     }
@@ -351,7 +300,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
             || "a write stall of unknown length".to_owned(),
             |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
         );
-        alternatives.push(reason(
+        alternatives.push(Reason::new(
             "toi-in-a-window",
             format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
         ));
@@ -366,12 +315,12 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
         Method::PtOsc => "pt-osc",
         _ => "toi",
     };
-    let asked = reason("method-override", format!("--method {wanted} was given."));
+    let asked = Reason::new("method-override", format!("--method {wanted} was given."));
     let hopeless = !answer.acceptable && answer.conditions.is_empty();
     if hopeless || !open.is_empty() {
         let mut alternatives = Vec::new();
         if !hopeless {
-            alternatives.push(reason(
+            alternatives.push(Reason::new(
                 "accept-conditions",
                 format!("To do it anyway, accept each condition by its code: {}.", accepting(&open)),
             ));
@@ -436,7 +385,7 @@ mod tests {
         /// Conditions that triggers keep.
         kept: &'static [&'static str],
         unguardable: Option<Reason>,
-        forbid: Vec<Way>,
+        forbid: Vec<Strategy>,
     }
 
     impl Default for Case {
@@ -531,7 +480,7 @@ mod tests {
         let open =
             check(Case { rsu: rsu(), accepted: half, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         assert_eq!(open, ["no-duplicates"]);
-        let forbid = vec![Way::Rsu];
+        let forbid = vec![Strategy::Rsu];
         let open = check(Case { rsu: rsu(), forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         assert!(open.is_empty(), "the policy forbids it whatever is accepted");
         let accepted: &[&str] = &["no-nulls", "no-duplicates"];
@@ -551,22 +500,22 @@ mod tests {
         check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");
         check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
         // If the account may not create triggers, consent is still required.
-        let unguardable = Some(reason("no-guards", "The account lacks TRIGGER."));
+        let unguardable = Some(Reason::new("no-guards", "The account lacks TRIGGER."));
         check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
-        let forbid = vec![Way::Guards];
+        let forbid = vec![Strategy::Guards];
         check(Case { rsu: rsu(), kept: both, forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
     }
 
     #[test]
     fn a_way_that_the_policy_forbids_is_not_taken() {
-        check(Case { forbid: vec![Way::Rsu], ..Case::default() }, Method::Refuse, "way-forbidden");
-        check(Case { forbid: vec![Way::Toi], stall: Some(0.1), ..Case::default() }, Method::Rsu, "way-forbidden");
+        check(Case { forbid: vec![Strategy::Rsu], ..Case::default() }, Method::Refuse, "way-forbidden");
+        check(Case { forbid: vec![Strategy::Toi], stall: Some(0.1), ..Case::default() }, Method::Rsu, "way-forbidden");
     }
 
     #[test]
     fn no_word_accepts_away_what_the_rows_have_against_a_roll() {
         let rsu = || compatibility(Verdict::Conditional, &["ascii-only"]);
-        let misfits = || Some(reason("rows-misfit", ""));
+        let misfits = || Some(Reason::new("rows-misfit", ""));
         let accepted: &[&str] = &["ascii-only"];
         for wanted in [Override::Auto, Override::Rsu] {
             check(Case { rsu: rsu(), wanted, accepted, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");

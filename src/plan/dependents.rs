@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::facts::TableName;
-use super::{Dependent, Draft, Part};
-use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
+use super::{Dependent, Draft};
+use crate::ddl::ast::{Body, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::ddl::model::{Catalog, Lookup, Table, Visibility};
 use crate::ddl::{Reason, parse};
 use crate::queries::{Known, Program, Thing, Use, Uses, lower};
@@ -79,24 +79,17 @@ fn clause_takes(operation: &Operation) -> bool {
 /// The objects that fail after the statements, in their order. `before` is what is known of the tables before the first one,
 /// `programs` what the server holds.
 pub fn dependents(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Vec<Dependent> {
-    let mut follower = Follower::new(before, programs);
-    for draft in drafts.iter().filter(|draft| draft.part == Part::Change && draft.fits()) {
-        follower.follow(draft);
-    }
-    follower.end()
+    Dependencies::after(drafts, before, programs).end()
 }
 
 /// What the statements take away, by the number of the statement that does.
 pub fn taken(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Vec<(usize, Thing)> {
-    let mut follower = Follower::new(before, programs);
-    for draft in drafts.iter().filter(|draft| draft.part == Part::Change && draft.fits()) {
-        follower.follow(draft);
-    }
-    let gone = follower.lost.iter().filter(|(thing, _)| !follower.is_there(thing));
+    let dependencies = Dependencies::after(drafts, before, programs);
+    let gone = dependencies.lost.iter().filter(|(thing, _)| !dependencies.is_there(thing));
     gone.map(|(thing, index)| (*index, thing.clone())).collect()
 }
 
-struct Follower {
+struct Dependencies {
     dialect: Dialect,
     catalog: Catalog,
     programs: BTreeMap<Object, Program>,
@@ -104,13 +97,19 @@ struct Follower {
     lost: BTreeMap<Thing, usize>,
 }
 
+/// The table of that name; its database is empty where none is known.
+fn table_name(name: &ObjectName, database: Option<&str>) -> TableName {
+    TableName::new(name.database_or(database).unwrap_or_default(), &name.name.value)
+}
+
 /// An object as it is compared.
 fn key(object: &Object) -> Object {
     Object::new(object.kind, object.database.to_lowercase(), object.name.to_lowercase())
 }
 
-impl Follower {
-    fn new(before: &Catalog, programs: &[Program]) -> Self {
+impl Dependencies {
+    /// Follows the statements to their end.
+    fn after(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Self {
         let mut new = Self {
             dialect: before.settings.dialect,
             catalog: before.clone(),
@@ -118,8 +117,8 @@ impl Follower {
             known: Known::new(),
             lost: BTreeMap::new(),
         };
-        let tables: Vec<Arc<Table>> = before.tables().cloned().collect();
-        tables.iter().for_each(|table| new.learn(table));
+        before.tables().for_each(|table| new.learn(table));
+        drafts.iter().filter(|draft| draft.is_valid_change()).for_each(|draft| new.follow(draft));
         new
     }
 
@@ -135,9 +134,7 @@ impl Follower {
     fn follow(&mut self, draft: &Draft) {
         let (text, database) = (draft.sql.as_str(), draft.database.as_deref());
         let tree = parse(text, self.dialect);
-        let names: BTreeSet<TableName> = (tree.touched().iter())
-            .map(|name| TableName::new(name.database_or(database).unwrap_or_default(), &name.name.value))
-            .collect();
+        let names: BTreeSet<TableName> = tree.touched().iter().map(|name| table_name(name, database)).collect();
         let stood =
             |catalog: &Catalog, name: &TableName| catalog.table(Some(&name.database), &name.table).table().cloned();
         let were: Vec<(TableName, Option<Arc<Table>>)> =
@@ -191,8 +188,7 @@ impl Follower {
             }
             _ => None,
         });
-        let gone: Vec<Thing> = gone.collect();
-        self.lost.extend(gone.into_iter().map(|thing| (thing, index)));
+        self.lost.extend(gone.map(|thing| (thing, index)));
         if let Body::DropIndex(drop) = &tree.body {
             self.lost.insert(Thing::key(name, &drop.name.value), index);
         }
@@ -200,10 +196,7 @@ impl Follower {
 
     /// Views, triggers, routines and events come, go and move.
     fn programs_follow(&mut self, tree: &Statement, draft: &Draft, database: Option<&str>) {
-        let names = tree.objects.iter();
-        let names: Vec<TableName> = names
-            .map(|name| lower(&TableName::new(name.database_or(database).unwrap_or_default(), &name.name.value)))
-            .collect();
+        let names: Vec<TableName> = tree.objects.iter().map(|name| lower(&table_name(name, database))).collect();
         let dropped = match tree.kind {
             Kind::DropView => ObjectKind::View,
             Kind::DropTrigger => ObjectKind::Trigger,
@@ -254,9 +247,7 @@ impl Follower {
 
     /// Triggers go with their table, and so does what it has lost.
     fn renamed(&mut self, tree: &Statement, database: Option<&str>) {
-        let table = |name: &crate::ddl::ast::ObjectName| {
-            TableName::new(name.database_or(database).unwrap_or_default(), &name.name.value)
-        };
+        let table = |name: &ObjectName| table_name(name, database);
         let pairs: Vec<(TableName, TableName)> = match &tree.body {
             Body::RenameTable { renames, .. } => {
                 renames.iter().map(|rename| (table(&rename.from), table(&rename.to))).collect()
@@ -372,14 +363,12 @@ pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
     let stops = dependent.stops.as_ref().filter(|_| dependent.sure)?;
     let (object, needs) = (&dependent.object, &dependent.needs);
     let name = format!("{}.{}", quote_name(&object.database), quote_name(&object.name));
-    Some(Reason {
-        code: TRIGGER_FAILS.to_owned(),
-        text: format!(
-            "The trigger {object} needs {needs}. Afterwards it fails, and so does each {stops} that fires it. Put \
-             CREATE OR REPLACE TRIGGER {name} without it into the file before this statement, or DROP TRIGGER {name}. \
-             `--accept {TRIGGER_FAILS}` runs it anyway."
-        ),
-    })
+    let text = format!(
+        "The trigger {object} needs {needs}. Afterwards it fails, and so does each {stops} that fires it. Put \
+         CREATE OR REPLACE TRIGGER {name} without it into the file before this statement, or DROP TRIGGER {name}. \
+         `--accept {TRIGGER_FAILS}` runs it anyway."
+    );
+    Some(Reason::new(TRIGGER_FAILS, text))
 }
 
 /// The other objects that fail, in one sentence for each way.
@@ -410,7 +399,7 @@ pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
                 format!("These objects may fail afterwards; they were not fully understood: {list}."),
             )
         };
-        reasons.push(Reason { code: code.to_owned(), text });
+        reasons.push(Reason::new(code, text));
     }
     reasons
 }

@@ -164,6 +164,11 @@ impl Draft {
         self.problems.is_empty() && self.judgement.refused().is_none()
     }
 
+    /// Whether it is a schema change that the server would take.
+    pub(crate) fn is_valid_change(&self) -> bool {
+        self.part == Part::Change && self.fits()
+    }
+
     /// The codes of the reasons for which the server would not take it.
     pub(crate) fn refusing(&self) -> Vec<String> {
         let written = self.judgement.refused().map(|reason| reason.code.as_str());

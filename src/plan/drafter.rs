@@ -58,7 +58,7 @@ impl Drafter<'_> {
                 let runs: Vec<(&str, Option<Part>)> = match text.runs.get(&statement.offset) {
                     None => vec![(statement.text, None)],
                     Some(Runs::Unclear(why)) => {
-                        let reason = Reason { code: "not-followed".to_owned(), text: why.clone() };
+                        let reason = Reason::new("not-followed", why.clone());
                         vec![(statement.text, Some(Part::Foreign(reason)))]
                     }
                     Some(Runs::Statements(runs)) if runs.is_empty() => {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Policy;
 use super::facts::TableFacts;
-use super::job::{Job, Labour};
+use super::job::{Job, WorkKind};
 use super::rates::{Costs, Rates, as_f64};
 
 /// Seconds that a statement costs beside its work on one node: a round of group communication, and the slowest of several
@@ -115,10 +115,10 @@ impl Job {
     /// Seconds on one node whose InnoDB has `memory` bytes of buffer pool; `None` when the amount is not known.
     pub fn seconds(&self, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
         let always = self.overhead(&rates.costs);
-        if self.labour == Labour::Nothing {
+        if self.work == WorkKind::Nothing {
             return Some(always + self.gone * REMOVAL * amount.unwrap_or_default().bytes);
         }
-        Some(always + self.bare(amount?, memory, rates) * rates.factor(self.labour))
+        Some(always + self.bare(amount?, memory, rates) * rates.factor(self.work))
     }
 
     /// Whether its time is mostly for rows of usual length in memory. The costs of FULLTEXT keys, of the disk and of long values
@@ -135,11 +135,11 @@ impl Job {
 
     /// Seconds that it costs however few rows there are.
     pub(crate) fn overhead(&self, costs: &Costs) -> f64 {
-        let (once, more) = match self.labour {
-            Labour::Nothing => (costs.brief, ONE_MORE_FILE[0]),
-            Labour::Keys => (costs.fixed, ONE_MORE_FILE[1]),
-            Labour::Rebuild => (costs.fixed, ONE_MORE_FILE[2]),
-            Labour::Copy => (costs.fixed, ONE_MORE_FILE[3]),
+        let (once, more) = match self.work {
+            WorkKind::Nothing => (costs.brief, ONE_MORE_FILE[0]),
+            WorkKind::Keys => (costs.fixed, ONE_MORE_FILE[1]),
+            WorkKind::Rebuild => (costs.fixed, ONE_MORE_FILE[2]),
+            WorkKind::Copy => (costs.fixed, ONE_MORE_FILE[3]),
         };
         let more =
             more * f64::from(self.files.saturating_sub(1)) + ONE_MORE_TABLE * f64::from(self.tables.saturating_sub(1));
@@ -152,17 +152,17 @@ impl Job {
         let costs = rates.costs;
         let sorted = costs.key.of(rows * f64::from(self.keys), rows * as_f64(self.key_bytes));
         let text = (data - rows * as_f64(self.not_text)).max(0.0) * self.text_share * costs.fulltext;
-        text + match self.labour {
-            Labour::Nothing => 0.0,
-            Labour::Keys => costs.scan * data + sorted,
-            Labour::Rebuild => costs.rebuild.of(rows, data) + sorted,
-            Labour::Copy => costs.copy.of(rows, data) + costs.copy_key * rows * f64::from(self.keys),
+        text + match self.work {
+            WorkKind::Nothing => 0.0,
+            WorkKind::Keys => costs.scan * data + sorted,
+            WorkKind::Rebuild => costs.rebuild.of(rows, data) + sorted,
+            WorkKind::Copy => costs.copy.of(rows, data) + costs.copy_key * rows * f64::from(self.keys),
         }
     }
 
     /// Seconds for the pages of keys that a copy fills at random and that memory does not hold.
     fn missed(&self, amount: Amount, memory: Option<f64>) -> f64 {
-        let (Labour::Copy, Some(memory)) = (self.labour, memory) else { return 0.0 };
+        let (WorkKind::Copy, Some(memory)) = (self.work, memory) else { return 0.0 };
         let entries = amount.rows * f64::from(self.keys);
         let bytes = (amount.rows * as_f64(self.key_bytes) + entries * ENTRY.0) / ENTRY.1;
         let outside = if bytes > 0.0 { (1.0 - FOR_KEYS * memory / bytes).max(0.0) } else { 0.0 };
@@ -173,11 +173,11 @@ impl Job {
     fn cold(&self, amount: Amount, memory: Option<f64>) -> f64 {
         let Some(memory) = memory else { return 1.0 };
         let outside = if amount.bytes > 0.0 { (1.0 - memory / amount.bytes).clamp(0.0, 1.0) } else { 0.0 };
-        let factor = match self.labour {
-            Labour::Nothing => return 1.0,
-            Labour::Keys => OUT_OF_MEMORY[0],
-            Labour::Rebuild => OUT_OF_MEMORY[1],
-            Labour::Copy => OUT_OF_MEMORY[2],
+        let factor = match self.work {
+            WorkKind::Nothing => return 1.0,
+            WorkKind::Keys => OUT_OF_MEMORY[0],
+            WorkKind::Rebuild => OUT_OF_MEMORY[1],
+            WorkKind::Copy => OUT_OF_MEMORY[2],
         };
         1.0 + outside * factor
     }
@@ -194,7 +194,7 @@ pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy
     nodes * (drain + ddl_seconds + catch_up) + (nodes - 1.0) * policy.settle.as_secs_f64()
 }
 
-/// How long writes wait at most, in seconds, while a copying tool is at work: the longest gap was 0.12 s under load
+/// How long writes wait at most, in seconds, while a copying tool runs: the longest gap was 0.12 s under load
 /// (measured on 10.11.19), for the triggers' and the swap's definitions, which are TOI.
 pub(crate) const COPY_STALL_SECONDS: f64 = 0.1;
 
@@ -203,7 +203,7 @@ pub(crate) const COPY_STALL_SECONDS: f64 = 0.1;
 /// inside the server did 30 MB/s; measured).
 pub(crate) fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
     const SLOWER: f64 = 2.3;
-    let copy = Job { labour: Labour::Copy, ..*job };
+    let copy = Job { work: WorkKind::Copy, ..*job };
     Some(1.0 + SLOWER * copy.seconds(amount, memory, rates)?)
 }
 
@@ -211,10 +211,10 @@ pub(crate) fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64
 mod tests {
     use super::*;
 
-    const LABOURS: [Labour; 4] = [Labour::Nothing, Labour::Keys, Labour::Rebuild, Labour::Copy];
+    const LABOURS: [WorkKind; 4] = [WorkKind::Nothing, WorkKind::Keys, WorkKind::Rebuild, WorkKind::Copy];
 
-    fn seconds(labour: Labour, amount: Option<Amount>, memory: Option<f64>) -> Option<f64> {
-        Job { labour, keys: 1, key_bytes: 4, ..Job::default() }.seconds(amount, memory, &Rates::default())
+    fn seconds(work: WorkKind, amount: Option<Amount>, memory: Option<f64>) -> Option<f64> {
+        Job { work, keys: 1, key_bytes: 4, ..Job::default() }.seconds(amount, memory, &Rates::default())
     }
 
     fn rows(rows: f64) -> Option<Amount> {
@@ -224,17 +224,17 @@ mod tests {
     #[test]
     fn a_more_expensive_algorithm_never_costs_less() {
         for amount in [0.0, 10.0, 10_000_000.0] {
-            let costs = LABOURS.map(|labour| seconds(labour, rows(amount), Some(256e6)).unwrap());
+            let costs = LABOURS.map(|work| seconds(work, rows(amount), Some(256e6)).unwrap());
             assert!(costs.is_sorted(), "{amount} rows: {costs:?}");
         }
     }
 
     #[test]
     fn a_table_that_memory_does_not_hold_costs_more_without_a_jump() {
-        for labour in &LABOURS[1..] {
-            let at = |count: f64| seconds(*labour, rows(count), Some(130e6)).unwrap() / count;
-            assert!((at(1_001_000.0) / at(1_000_000.0) - 1.0).abs() < 0.01, "{labour:?}");
-            assert!(at(10_000_000.0) > 2.0 * at(1_000_000.0), "{labour:?}");
+        for work in &LABOURS[1..] {
+            let at = |count: f64| seconds(*work, rows(count), Some(130e6)).unwrap() / count;
+            assert!((at(1_001_000.0) / at(1_000_000.0) - 1.0).abs() < 0.01, "{work:?}");
+            assert!(at(10_000_000.0) > 2.0 * at(1_000_000.0), "{work:?}");
         }
     }
 
@@ -251,17 +251,17 @@ mod tests {
 
     #[test]
     fn an_unknown_size_has_no_price_unless_no_row_is_touched() {
-        assert_eq!(seconds(Labour::Rebuild, None, None), None);
-        assert_eq!(seconds(Labour::Nothing, None, None), Some(0.02));
+        assert_eq!(seconds(WorkKind::Rebuild, None, None), None);
+        assert_eq!(seconds(WorkKind::Nothing, None, None), Some(0.02));
     }
 
     #[test]
     fn many_files_cost_time_although_they_hold_nothing() {
-        for labour in LABOURS {
-            let of = |files| Job { labour, files, ..Job::default() };
+        for work in LABOURS {
+            let of = |files| Job { work, files, ..Job::default() };
             let seconds = |files| of(files).seconds(Some(Amount::default()), None, &Rates::default()).unwrap();
-            assert!(seconds(400) > 5.0 * seconds(1), "{labour:?}");
-            assert!((seconds(0) - seconds(1)).abs() < 1e-9, "{labour:?}");
+            assert!(seconds(400) > 5.0 * seconds(1), "{work:?}");
+            assert!((seconds(0) - seconds(1)).abs() < 1e-9, "{work:?}");
         }
     }
 

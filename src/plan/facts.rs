@@ -4,6 +4,7 @@
 //! an `Option` is `None` where a server of that version has no such thing. Nothing here is ever a default.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +37,21 @@ pub(crate) fn seen_node<'a>(nodes: &'a [NodeObservation], name: &str) -> Option<
     seen_nodes(nodes).find(|(node, _)| *node == name).map(|(_, facts)| facts)
 }
 
+/// The names of the nodes that answered, by a value of theirs.
+pub(crate) fn nodes_by(nodes: &[NodeObservation], value: impl Fn(&NodeFacts) -> String) -> BTreeMap<String, Vec<&str>> {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (name, facts) in seen_nodes(nodes) {
+        groups.entry(value(facts)).or_default().push(name);
+    }
+    groups
+}
+
+/// Such groups in words: `10.11.18 on n1; 10.11.19 on n2, n3`.
+pub(crate) fn on_nodes<'a>(groups: impl IntoIterator<Item = (impl Display, &'a Vec<&'a str>)>) -> String {
+    let each = groups.into_iter().map(|(value, nodes)| format!("{value} on {}", nodes.join(", ")));
+    each.collect::<Vec<_>>().join("; ")
+}
+
 /// The nodes that said nothing, and why; those with the same reason stand together.
 pub(crate) fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> {
     let mut groups: Vec<(String, &Unseen)> = Vec::new();
@@ -56,7 +72,7 @@ pub(crate) fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> 
 pub enum NodeState {
     /// 1: asks for, or receives, a state transfer.
     Joining,
-    /// 2: gives a state transfer, or stands aside on purpose (desync, RSU).
+    /// 2: gives a state transfer, or is desynced on purpose (wsrep_desync, RSU).
     Donor,
     /// 3: catches up.
     Joined,
@@ -163,11 +179,11 @@ pub struct NodeFacts {
     /// Whether [`NodeFacts::blockers`] names every holder of a lock; else why the server does not show them (the
     /// `metadata_lock_info` plugin is not loaded).
     pub lock_holders: Seen<()>,
-    /// Tables that were in use at every one of several looks, on a node with clients at work, `db.table`: where holders of
+    /// Tables that were in use at every one of several looks, on a node with active clients, `db.table`: where holders of
     /// locks do not show, LOCK TABLES on these cannot be distinguished from use. A table that was not in use at one of them was not
     /// locked by LOCK TABLES then.
     pub in_use: Vec<String>,
-    /// Transactions and statements of clients that are at work, oldest first.
+    /// Active transactions and statements of clients, oldest first.
     pub activity: Seen<Vec<Activity>>,
     /// Sessions of clients, without replication, system threads and our own.
     pub client_sessions: Seen<u64>,
@@ -465,16 +481,17 @@ pub fn healthy(name: &str) -> NodeObservation {
     NodeObservation { node: name.to_owned(), address: format!("{name}:3306"), facts: Ok(facts) }
 }
 
-mod version_text {
+/// A server's version as text in JSON.
+pub(crate) mod version_text {
     use serde::{Deserialize, Deserializer, Serializer};
 
     use crate::sql::ServerVersion;
 
-    pub(super) fn serialize<S: Serializer>(version: &ServerVersion, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(version: &ServerVersion, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(version)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ServerVersion, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ServerVersion, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }

@@ -34,15 +34,8 @@ impl Grant {
         let (list, rest) = line.strip_prefix("GRANT ")?.split_once(" ON ")?;
         let routine = ROUTINES.iter().find_map(|kind| Some((*kind, rest.strip_prefix(*kind)?.strip_prefix(' ')?)));
         let (routine, rest) = routine.map_or((None, rest), |(kind, rest)| (Some(kind.to_owned()), rest));
-        let (database, rest) = match rest.strip_prefix('*') {
-            Some(rest) => (None, rest),
-            None => leading_name(rest).map(|(name, rest)| (Some(name), rest))?,
-        };
-        let rest = rest.strip_prefix('.')?;
-        let (table, rest) = match rest.strip_prefix('*') {
-            Some(rest) => (None, rest),
-            None => leading_name(rest).map(|(name, rest)| (Some(name), rest))?,
-        };
+        let (database, rest) = name_or_star(rest)?;
+        let (table, rest) = name_or_star(rest.strip_prefix('.')?)?;
         rest.starts_with(" TO ").then_some(())?;
         let mut privileges = BTreeSet::new();
         let mut depth = 0_usize;
@@ -75,6 +68,14 @@ impl Grant {
             (Level::Routine { kind, name }, Some(routine)) => kind == routine && same(&name.table),
             _ => false,
         }
+    }
+}
+
+/// The name at the beginning, `None` for `*`, and what follows it.
+fn name_or_star(text: &str) -> Option<(Option<String>, &str)> {
+    match text.strip_prefix('*') {
+        Some(rest) => Some((None, rest)),
+        None => leading_name(text).map(|(name, rest)| (Some(name), rest)),
     }
 }
 

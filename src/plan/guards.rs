@@ -69,7 +69,7 @@ impl TableGuards {
             quote(&table.database),
             quote(&table.table)
         );
-        let reason = |text: String| Reason { code: "no-guards".to_owned(), text };
+        let reason = |text: String| Reason::new("no-guards", text);
         if facts.passes_triggers_by() {
             return Some(reason(format!("Triggers cannot guarantee them: {PASSED_BY}.")));
         }

@@ -6,7 +6,7 @@ use crate::ddl::{Algorithm, Judgement, Moves};
 
 /// What is done with the rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Labour {
+pub enum WorkKind {
     /// Nothing: definitions only.
     #[default]
     Nothing,
@@ -18,11 +18,22 @@ pub enum Labour {
     Copy,
 }
 
+impl From<Algorithm> for WorkKind {
+    fn from(algorithm: Algorithm) -> Self {
+        match algorithm {
+            Algorithm::Instant => Self::Nothing,
+            Algorithm::Nocopy => Self::Keys,
+            Algorithm::Inplace => Self::Rebuild,
+            Algorithm::Copy => Self::Copy,
+        }
+    }
+}
+
 /// What a statement gives one server to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Job {
     /// What is done with the rows.
-    pub labour: Labour,
+    pub work: WorkKind,
     /// Secondary keys that are made; each foreign key that is new counts as one more, for looking up its parents.
     pub keys: u32,
     /// Bytes of one row that go into those keys, about.
@@ -50,34 +61,30 @@ const ROW_HEAD: u64 = 25;
 impl Job {
     /// The job of a statement of which nothing but the algorithm is known: one key, or a table with one.
     pub fn usual(algorithm: Algorithm) -> Self {
-        let labour = match algorithm {
-            Algorithm::Instant => Labour::Nothing,
-            Algorithm::Nocopy => Labour::Keys,
-            Algorithm::Inplace => Labour::Rebuild,
-            Algorithm::Copy => Labour::Copy,
-        };
-        Self { labour, keys: 1, key_bytes: USUAL_LENGTH, ..Self::default() }
+        Self { work: algorithm.into(), keys: 1, key_bytes: USUAL_LENGTH, ..Self::default() }
     }
 
     /// The job of a statement that was judged on these tables. For an unknown table, the keys that the text names count.
     pub fn of(statement: &Statement, applied: &Applied, judgement: &Judgement) -> Self {
-        let labour = match judgement.moves {
+        let work = match judgement.moves {
             Moves::Nothing => {
                 let before = files(applied.before.as_deref());
                 let files = count(before.max(files(applied.after.as_deref())));
                 return Self { files, gone: gone(statement, before), ..Self::default() };
             }
             Moves::Reads => return Self::reading(statement, applied.before.as_deref()),
-            Moves::Keys => Labour::Keys,
-            Moves::Rows if judgement.algorithm.is_some_and(|algorithm| algorithm < Algorithm::Copy) => Labour::Rebuild,
+            Moves::Keys => WorkKind::Keys,
+            Moves::Rows if judgement.algorithm.is_some_and(|algorithm| algorithm < Algorithm::Copy) => {
+                WorkKind::Rebuild
+            }
             // At worst all rows are in the partitions concerned, and partitions are copied row by row.
-            Moves::Rows | Moves::Partitions => Labour::Copy,
+            Moves::Rows | Moves::Partitions => WorkKind::Copy,
         };
         let Some(after) = applied.after.as_deref() else {
             let named =
                 |operation: &&Operation| matches!(operation, Operation::AddKey(_) | Operation::AddForeignKey(_));
             let keys = count(statement.operations().into_iter().filter(named).count()).max(1);
-            return Self { labour, keys, key_bytes: u64::from(keys) * USUAL_LENGTH, ..Self::default() };
+            return Self { work, keys, key_bytes: u64::from(keys) * USUAL_LENGTH, ..Self::default() };
         };
         let before = applied.before.as_deref();
         // A key is rebuilt where its letters get another order.
@@ -88,7 +95,7 @@ impl Job {
         };
         let stays =
             |before: &Table, key: &Key| before.keys.iter().any(|old| old.id == key.id) && sorts_alike(before, key);
-        let new = |key: &&Key| labour != Labour::Keys || before.is_none_or(|before| !stays(before, key));
+        let new = |key: &&Key| work != WorkKind::Keys || before.is_none_or(|before| !stays(before, key));
         let made: Vec<&Key> = after.keys.iter().filter(|key| key.kind != KeyType::Primary).filter(new).collect();
         let is_new = |name: &str| before.is_some_and(|before| before.foreign_key(name).is_none());
         let parents = after.foreign_keys.iter().filter(|key| is_new(&key.name)).count();
@@ -96,7 +103,7 @@ impl Job {
         let plain = made.iter().filter(|key| key.kind != KeyType::Fulltext);
         let of_text = FULLTEXT_FILES * (made.len() - plain.clone().count());
         Self {
-            labour,
+            work,
             files: count(files(before).max(files(Some(after))) + of_text),
             keys: count(plain.clone().count() + parents),
             gone: 0.0,
@@ -126,7 +133,7 @@ impl Job {
         };
         let key_bytes = A_LOOK[0] + A_LOOK[1] * u64::from(count(columns));
         // Files are opened as for a change of the definition, which is a fifth of what building keys costs in each.
-        Self { labour: Labour::Keys, key_bytes, files: count(files(table)) / 5, ..Self::default() }
+        Self { work: WorkKind::Keys, key_bytes, files: count(files(table)) / 5, ..Self::default() }
     }
 }
 
@@ -233,18 +240,18 @@ mod tests {
 
     #[test]
     fn reading_every_row_is_work_although_nothing_is_written() {
-        for (table, sql, labour, key_bytes) in [
-            (PARTED, "ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE u", Labour::Keys, 40),
-            (PARTED, "ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE u WITHOUT VALIDATION", Labour::Nothing, 0),
-            (PARTED, "ALTER TABLE t CONVERT TABLE u TO PARTITION p9 VALUES LESS THAN (99)", Labour::Keys, 40),
-            (PARTED, "ALTER TABLE t ANALYZE PARTITION p0 PERSISTENT FOR ALL", Labour::Keys, 80),
-            (PARTED, "ALTER TABLE t ANALYZE PARTITION p0", Labour::Nothing, 0),
-            (PARTED, "ALTER TABLE t OPTIMIZE PARTITION p0", Labour::Rebuild, 0),
-            (PLAIN, "ANALYZE TABLE t PERSISTENT FOR ALL", Labour::Keys, 80),
-            (PLAIN, "ANALYZE TABLE t", Labour::Nothing, 0),
+        for (table, sql, work, key_bytes) in [
+            (PARTED, "ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE u", WorkKind::Keys, 40),
+            (PARTED, "ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE u WITHOUT VALIDATION", WorkKind::Nothing, 0),
+            (PARTED, "ALTER TABLE t CONVERT TABLE u TO PARTITION p9 VALUES LESS THAN (99)", WorkKind::Keys, 40),
+            (PARTED, "ALTER TABLE t ANALYZE PARTITION p0 PERSISTENT FOR ALL", WorkKind::Keys, 80),
+            (PARTED, "ALTER TABLE t ANALYZE PARTITION p0", WorkKind::Nothing, 0),
+            (PARTED, "ALTER TABLE t OPTIMIZE PARTITION p0", WorkKind::Rebuild, 0),
+            (PLAIN, "ANALYZE TABLE t PERSISTENT FOR ALL", WorkKind::Keys, 80),
+            (PLAIN, "ANALYZE TABLE t", WorkKind::Nothing, 0),
         ] {
             let job = job(table, sql);
-            assert_eq!((job.labour, job.key_bytes), (labour, key_bytes), "{sql}");
+            assert_eq!((job.work, job.key_bytes), (work, key_bytes), "{sql}");
         }
     }
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::Apart;
 use super::facts::{TableFacts, TableName};
-use super::{Draft, Keeps, Part};
+use super::{Draft, Keeps};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog};
 use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, spliced};
 
 impl Keeps {
     /// What a statement keeps.
@@ -30,10 +30,8 @@ impl Keeps {
     /// In a line.
     pub(super) fn reason(&self) -> Reason {
         let Self { name, until, .. } = self;
-        Reason {
-            code: "kept".to_owned(),
-            text: format!("`{name}` is kept until {until}. `schema restore {name}` brings it back with its data."),
-        }
+        let text = format!("`{name}` is kept until {until}. `schema restore {name}` brings it back with its data.");
+        Reason::new("kept", text)
     }
 }
 
@@ -67,7 +65,7 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
     let dialect = before.settings.dialect;
     let mut keeper = Keeper { catalog: before.clone(), facts, term, dialect, number: 0, gone: BTreeSet::new() };
     let mut keeping = Keeping::default();
-    for draft in drafts.iter().filter(|draft| draft.part == Part::Change && draft.fits()) {
+    for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
         let tree = parse(&draft.sql, dialect);
         if !draft.destroys.is_empty() {
             let mut why = Vec::new();
@@ -114,7 +112,7 @@ impl Keeper<'_> {
             why.push("the definition of the table is not known.".to_owned());
             return None;
         };
-        let (mut sql, mut from) = (String::new(), 0);
+        let mut edits = Vec::new();
         for clause in &alter.clauses {
             let Operation::DropColumn { name, .. } = &clause.operation else { continue };
             let is_lost = draft.destroys.iter().any(|(loss, _)| match &loss.lost {
@@ -131,15 +129,11 @@ impl Keeper<'_> {
             }
             self.number += 1;
             match keep_column(&table, column, self.term, self.number, self.dialect) {
-                Ok(keeps) => {
-                    sql.push_str(&draft.sql[from..clause.span.start as usize]);
-                    sql.push_str(&keeps);
-                    from = clause.span.end as usize;
-                }
+                Ok(keeps) => edits.push((clause.span.range(), keeps)),
                 Err(reason) => why.push(format!("column `{}` {reason}.", column.name)),
             }
         }
-        (from > 0).then(|| vec![sql + &draft.sql[from..]])
+        (!edits.is_empty()).then(|| vec![spliced(&draft.sql, edits)])
     }
 
     /// A statement for each table that is kept, and one that drops the others.

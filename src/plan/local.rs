@@ -96,13 +96,11 @@ impl Local {
         let (name, value) =
             self.set.iter().find(|(name, value)| matters(name, statement, text) && !own(name, value))?;
         let instead = STAYS.iter().find(|(known, _)| known == name).map_or("", |(_, instead)| *instead);
-        Some(Reason {
-            code: "setting-not-replicated".to_owned(),
-            text: format!(
-                "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
-                 they would do something else. {instead}"
-            ),
-        })
+        let text = format!(
+            "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
+             they would do something else. {instead}"
+        );
+        Some(Reason::new("setting-not-replicated", text))
     }
 }
 

@@ -33,7 +33,7 @@ impl Destroyed {
 
     /// As the first reason of its statement.
     pub(super) fn reason(&self) -> Reason {
-        Reason { code: DATA_LOSS.to_owned(), text: self.to_string() }
+        Reason::new(DATA_LOSS, self.to_string())
     }
 }
 

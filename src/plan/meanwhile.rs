@@ -22,22 +22,22 @@ use crate::sql::Dialect;
 pub(super) const COPIED_MEANWHILE: &str = "copied-meanwhile";
 
 /// A column, in lower case.
-type Place = (TableName, String);
+type ColumnName = (TableName, String);
 
 /// The changes of rows so far, and the columns that the migration has made.
 #[derive(Clone, Debug)]
-pub(super) struct History {
+pub(super) struct RowHistory {
     /// What clients know.
     today: Catalog,
     /// Names as they are written: a server may tell them apart by case.
     written: BTreeMap<TableName, TableName>,
-    changes: Vec<Wrote>,
-    made: BTreeMap<Place, Made>,
+    changes: Vec<RowChange>,
+    made: BTreeMap<ColumnName, AddedColumn>,
 }
 
 /// A column that no client knows.
 #[derive(Clone, Debug)]
-struct Made {
+struct AddedColumn {
     /// How many changes of rows came before it.
     since: usize,
     target: Target,
@@ -47,7 +47,7 @@ struct Made {
 
 /// A change of rows.
 #[derive(Clone, Debug)]
-struct Wrote {
+struct RowChange {
     statement: usize,
     /// `None`: its effect is unknown.
     verb: Option<Verb>,
@@ -66,17 +66,17 @@ struct Wrote {
     is_over: bool,
 }
 
-impl Wrote {
-    fn places(&self) -> impl Iterator<Item = Place> {
+impl RowChange {
+    fn places(&self) -> impl Iterator<Item = ColumnName> {
         self.tables.iter().flat_map(|table| self.sets.iter().map(|set| (table.clone(), set.clone())))
     }
 
-    fn reads(&self, (table, column): &Place) -> bool {
+    fn reads(&self, (table, column): &ColumnName) -> bool {
         self.reads.of(&Thing::column(table, column)).is_some()
     }
 
     /// Whether `later` has changed what this one reads, but for the columns `made`.
-    fn is_outdated_by(&self, later: &Self, made: &BTreeSet<Place>) -> bool {
+    fn is_outdated_by(&self, later: &Self, made: &BTreeSet<ColumnName>) -> bool {
         let reads_others = || later.tables.iter().any(|table| self.reads.of(&Thing::Table(table.clone())).is_some());
         let is_own = || later.tables.iter().any(|table| self.tables.contains(table));
         match later.verb {
@@ -92,7 +92,7 @@ impl Wrote {
 
 /// What a schema change takes away from those who name it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Gone {
+struct Removed {
     table: TableName,
     /// `None`: the whole table.
     column: Option<String>,
@@ -100,9 +100,9 @@ struct Gone {
     for_good: bool,
 }
 
-impl Gone {
+impl Removed {
     /// Whether a change of rows reads it. A table that is changed itself takes its rows along; what comes after that is not followed.
-    fn is_read(&self, wrote: &Wrote) -> bool {
+    fn is_read(&self, wrote: &RowChange) -> bool {
         match &self.column {
             Some(column) => wrote.reads.of(&Thing::column(&self.table, column)).is_some(),
             None if wrote.tables.contains(&self.table) => !self.for_good && !wrote.reads.columns.is_empty(),
@@ -110,13 +110,13 @@ impl Gone {
         }
     }
 
-    fn is_named(&self, wrote: &Wrote) -> bool {
+    fn is_named(&self, wrote: &RowChange) -> bool {
         let sets = |column: &String| wrote.sets.contains(column);
         self.is_read(wrote) || wrote.tables.contains(&self.table) && self.column.as_ref().is_none_or(sets)
     }
 }
 
-impl History {
+impl RowHistory {
     /// `today` is what clients know.
     pub(super) fn new(today: Catalog) -> Self {
         Self { today, written: BTreeMap::new(), changes: Vec::new(), made: BTreeMap::new() }
@@ -159,7 +159,7 @@ impl History {
         let sets: Vec<&String> =
             step.as_ref().map_or_else(|| all.into_iter().flatten().collect(), |step| step.sets().collect());
         let reading = Reading { dialect: draft.dialect, database, known: &known };
-        self.changes.push(Wrote {
+        self.changes.push(RowChange {
             statement: draft.index,
             verb: change.map(|change| change.verb),
             tables: changed,
@@ -174,14 +174,14 @@ impl History {
     }
 
     /// What a statement takes away. `after` is the catalog that it leaves.
-    fn gone(&self, tree: &Statement, applied: &Applied, home: Option<&str>, after: &Catalog) -> Vec<Gone> {
+    fn gone(&self, tree: &Statement, applied: &Applied, home: Option<&str>, after: &Catalog) -> Vec<Removed> {
         let named = |name: &crate::ddl::ast::ObjectName| {
             Some(lower(&TableName::new(name.database_or(home)?, &name.name.value)))
         };
         let is_there = |catalog: &Catalog, table: &TableName| {
             !matches!(catalog.table(Some(&table.database), &table.table), Lookup::Absent)
         };
-        let whole = |table: TableName, for_good: bool| Gone { table, column: None, for_good };
+        let whole = |table: TableName, for_good: bool| Removed { table, column: None, for_good };
         let moved = |from: Option<TableName>, to: Option<TableName>| {
             // Any table that held the new name, earlier in the migration or at its start, has lost it.
             let from = from.map(|from| whole(from.clone(), is_there(after, &from)));
@@ -216,7 +216,7 @@ impl History {
                 };
                 let leads_elsewhere =
                     |column: &&Column| after.column(&column.name).is_none_or(|now| now.id != column.id);
-                let columns = before.columns.iter().filter(leads_elsewhere).map(|column| Gone {
+                let columns = before.columns.iter().filter(leads_elsewhere).map(|column| Removed {
                     table: table.clone(),
                     column: Some(column.name.to_lowercase()),
                     for_good: after.column_by_id(column.id).is_none() || after.column(&column.name).is_some(),
@@ -248,7 +248,7 @@ impl History {
         meanwhile
     }
 
-    fn follow(&mut self, gone: &[Gone], tree: &Statement, applied: &Applied, home: Option<&str>) {
+    fn follow(&mut self, gone: &[Removed], tree: &Statement, applied: &Applied, home: Option<&str>) {
         self.made.retain(|(table, column), _| {
             !gone.iter().any(|gone| gone.table == *table && gone.column.as_ref().is_none_or(|gone| gone == column))
         });
@@ -279,21 +279,22 @@ impl History {
                 // Rows of a new table come with values of their own.
                 let begun = applied.before.as_ref().and_then(|_| begun(column));
                 let target = Target { begun, ..target(column, after) };
-                let made = Made { since: self.changes.len(), target, is_other: false };
+                let made = AddedColumn { since: self.changes.len(), target, is_other: false };
                 self.made.insert(place, made);
             }
         }
     }
 
     /// What a schema change that takes `gone` away needs of the changes before it. `catalog` is what it finds.
-    fn meanwhile(&self, gone: &[Gone], applied: &Applied, home: Option<&str>, catalog: &Catalog) -> Meanwhile {
-        let theirs: Vec<&Gone> =
+    fn meanwhile(&self, gone: &[Removed], applied: &Applied, home: Option<&str>, catalog: &Catalog) -> Meanwhile {
+        let theirs: Vec<&Removed> =
             gone.iter().filter(|gone| self.is_theirs(&gone.table, gone.column.as_deref())).collect();
         let rests: Vec<usize> = (0..self.changes.len())
             .filter(|at| !self.changes[*at].is_over && theirs.iter().any(|gone| gone.is_read(&self.changes[*at])))
             .collect();
-        let stays = |(table, column): &Place| {
-            let is_it = |gone: &&Gone| gone.table == *table && gone.column.as_ref().is_none_or(|gone| gone == column);
+        let stays = |(table, column): &ColumnName| {
+            let is_it =
+                |gone: &&Removed| gone.table == *table && gone.column.as_ref().is_none_or(|gone| gone == column);
             !gone.iter().filter(is_it).any(|gone| gone.for_good)
         };
         // Changes that hang together are done again together, or not at all.
@@ -315,9 +316,9 @@ impl History {
             }
             seen.extend(chain);
         }
-        let copies = |wrote: &Wrote| {
+        let copies = |wrote: &RowChange| {
             // A copy of whole rows is a backup if only columns are dropped.
-            let named = |gone: &&&Gone| match &gone.column {
+            let named = |gone: &&&Removed| match &gone.column {
                 Some(column) => wrote.reads.of(&Thing::column(&gone.table, column)) != Some(Use::All),
                 None => true,
             };
@@ -334,9 +335,10 @@ impl History {
         // What clients write, too, is only filled: before it must have a value, and before what it comes from goes.
         let mut gaps = without_null(applied, home);
         for wrote in rests.iter().map(|at| &self.changes[*at]) {
-            let comes_from_it = |(_, column): &Place| {
-                let from =
-                    |gone: &&Gone| wrote.step.as_ref().is_some_and(|step| step.is_from(column, gone.column.as_deref()));
+            let comes_from_it = |(_, column): &ColumnName| {
+                let from = |gone: &&Removed| {
+                    wrote.step.as_ref().is_some_and(|step| step.is_from(column, gone.column.as_deref()))
+                };
                 theirs.iter().filter(|gone| gone.is_read(wrote)).any(from)
             };
             let filled = wrote.places().filter(|place| stays(place) && self.is_theirs(&place.0, Some(&place.1)));
@@ -350,12 +352,12 @@ impl History {
     }
 
     /// The UPDATEs that have set columns of the migration from these changes, through others, too, and these columns.
-    fn chain(&self, rests: &[usize]) -> (BTreeSet<usize>, BTreeSet<Place>) {
+    fn chain(&self, rests: &[usize]) -> (BTreeSet<usize>, BTreeSet<ColumnName>) {
         let made = |at: usize| self.changes[at].places().filter(|place| self.made.contains_key(place));
         let is_update = |at: &usize| self.changes[*at].verb == Some(Verb::Update) && made(*at).next().is_some();
         let mut chain: BTreeSet<usize> = rests.iter().copied().filter(is_update).collect();
         loop {
-            let places: BTreeSet<Place> = chain.iter().flat_map(|at| made(*at)).collect();
+            let places: BTreeSet<ColumnName> = chain.iter().flat_map(|at| made(*at)).collect();
             let is_tied = |at: &usize| {
                 made(*at)
                     .any(|place| places.contains(&place) || chain.iter().any(|one| self.changes[*one].reads(&place)))
@@ -370,25 +372,25 @@ impl History {
     }
 
     /// Whether what a change reads is no longer what it was then, but for the columns `made`.
-    fn is_outdated(&self, at: usize, made: &BTreeSet<Place>) -> bool {
+    fn is_outdated(&self, at: usize, made: &BTreeSet<ColumnName>) -> bool {
         let wrote = &self.changes[at];
         // It has itself changed what it reads, if it sets that.
         !wrote.stands || self.changes[at..].iter().any(|later| wrote.is_outdated_by(later, made))
     }
 
     /// Does these UPDATEs again, as far as they set the columns `made`. `None` where the result could be another one.
-    fn anew(&self, chain: &BTreeSet<usize>, made: &BTreeSet<Place>, catalog: &Catalog) -> Option<Vec<Again>> {
-        let is_filled_otherwise = |(at, wrote): (usize, &Wrote)| {
-            let since = |place: &Place| self.made[place].target.begun.is_some() && at >= self.made[place].since;
+    fn anew(&self, chain: &BTreeSet<usize>, made: &BTreeSet<ColumnName>, catalog: &Catalog) -> Option<Vec<Again>> {
+        let is_filled_otherwise = |(at, wrote): (usize, &RowChange)| {
+            let since = |place: &ColumnName| self.made[place].target.begun.is_some() && at >= self.made[place].since;
             matches!(wrote.verb, None | Some(Verb::Insert | Verb::Replace))
                 && made.iter().any(|place| since(place) && wrote.tables.contains(&place.0))
         };
         let is_outdated = |at: &usize| {
             let wrote = &self.changes[*at];
-            let reads_another = |place: &Place| !wrote.tables.contains(&place.0) && wrote.reads(place);
+            let reads_another = |place: &ColumnName| !wrote.tables.contains(&place.0) && wrote.reads(place);
             made.iter().any(reads_another) || self.is_outdated(*at, made)
         };
-        let is_other = |place: &Place| self.made[place].is_other;
+        let is_other = |place: &ColumnName| self.made[place].is_other;
         if made.iter().any(is_other)
             || self.changes.iter().enumerate().any(is_filled_otherwise)
             || chain.iter().any(is_outdated)
@@ -402,7 +404,7 @@ impl History {
             }
         }
         let again = |table: &TableName| {
-            let steps: Vec<&Wrote> =
+            let steps: Vec<&RowChange> =
                 chain.iter().map(|at| &self.changes[*at]).filter(|wrote| wrote.tables.contains(table)).collect();
             let begin = made.iter().filter(|(of, _)| of == table);
             let targets = begin.map(|place| (place.1.clone(), self.made[place].target.clone())).collect();
@@ -414,32 +416,32 @@ impl History {
 
     /// Fills a column where it is NULL, as it was filled before, and what of the migration it comes from with it. Nothing where that could
     /// give a row what the migration has taken from it.
-    fn fills(&self, place: &Place, catalog: &Catalog) -> Option<Vec<Again>> {
+    fn fills(&self, place: &ColumnName, catalog: &Catalog) -> Option<Vec<Again>> {
         let (table, column) = place;
         let sets = |at: &usize| self.changes[*at].places().any(|set| set == *place);
         let steps: Vec<usize> = (0..self.changes.len()).filter(sets).collect();
-        let is_source = |of: &&Place| *of != place && steps.iter().any(|at| self.changes[*at].reads(of));
-        let sources: BTreeSet<&Place> = self.made.keys().filter(is_source).collect();
+        let is_source = |of: &&ColumnName| *of != place && steps.iter().any(|at| self.changes[*at].reads(of));
+        let sources: BTreeSet<&ColumnName> = self.made.keys().filter(is_source).collect();
         let sets = |at: &usize| self.changes[*at].places().any(|set| sources.contains(&set));
         let (mut chain, mut made) = self.chain(&(0..self.changes.len()).filter(sets).collect::<Vec<_>>());
         chain.extend(&steps);
         made.insert(place.clone());
-        let any = |wrote: &Wrote| wrote.verb.is_none() || wrote.sets.is_empty() && wrote.verb == Some(Verb::Update);
-        let is_unknown = |wrote: &Wrote| wrote.tables.contains(table) && any(wrote);
-        let is_other = |of: &Place| of.0 != *table || self.made.get(of).is_some_and(|made| made.is_other);
+        let any = |wrote: &RowChange| wrote.verb.is_none() || wrote.sets.is_empty() && wrote.verb == Some(Verb::Update);
+        let is_unknown = |wrote: &RowChange| wrote.tables.contains(table) && any(wrote);
+        let is_other = |of: &ColumnName| of.0 != *table || self.made.get(of).is_some_and(|made| made.is_other);
         if made.iter().any(is_other)
             || chain.iter().any(|at| self.is_outdated(*at, &made))
             || self.changes.iter().any(is_unknown)
         {
             return None;
         }
-        let known = |of: &Place| Some((of.1.clone(), self.made.get(of)?.target.clone()));
+        let known = |of: &ColumnName| Some((of.1.clone(), self.made.get(of)?.target.clone()));
         let mut targets: Targets = made.iter().filter_map(known).collect();
         let written = self.written.get(table).unwrap_or(table);
         let own = catalog.table(Some(&written.database), &written.table).table()?;
         let now = own.column(column)?;
         targets.insert(column.clone(), Target { begun: Some("NULL".to_owned()), ..target(now, own) });
-        let steps: Vec<&Wrote> = chain.iter().map(|at| &self.changes[*at]).collect();
+        let steps: Vec<&RowChange> = chain.iter().map(|at| &self.changes[*at]).collect();
         together(&steps, &targets, Some(column), catalog)
     }
 }
@@ -452,7 +454,7 @@ fn settings(session: &[String]) -> Vec<String> {
 }
 
 /// Several changes as one.
-fn one(steps: &[&Wrote], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Again> {
+fn one(steps: &[&RowChange], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Again> {
     let last = steps.last().filter(|last| steps.iter().all(|wrote| wrote.session == last.session))?;
     let parts = steps.iter().map(|wrote| wrote.step.as_ref()).collect::<Option<Vec<&Step>>>()?;
     let sql = again(&parts, targets, gap)?;
@@ -462,17 +464,17 @@ fn one(steps: &[&Wrote], targets: &Targets, gap: Option<&str>, catalog: &Catalog
 }
 
 /// Several changes as one, or one after the other where that does as well.
-fn together(steps: &[&Wrote], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Vec<Again>> {
+fn together(steps: &[&RowChange], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Vec<Again>> {
     let all = one(steps, targets, gap, catalog).map(|all| vec![all]);
     all.or_else(|| in_order(steps, targets, gap, catalog))
 }
 
 /// Several changes of one column, one after the other, where those after the first only give a value to rows that have none.
-fn in_order(steps: &[&Wrote], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Vec<Again>> {
+fn in_order(steps: &[&RowChange], targets: &Targets, gap: Option<&str>, catalog: &Catalog) -> Option<Vec<Again>> {
     let (first, rest) = steps.split_first()?;
     let column = targets.keys().next().filter(|_| targets.len() == 1)?;
     // A value that comes from the row may be another one by now, and has been filled already.
-    let only_fills = |wrote: &&Wrote| {
+    let only_fills = |wrote: &&RowChange| {
         wrote.step.as_ref().is_some_and(|step| step.only_fills(column) && (gap.is_some() || step.is_fixed()))
     };
     if !rest.iter().all(only_fills) {
@@ -528,7 +530,7 @@ fn target(column: &Column, table: &Table) -> Target {
 }
 
 /// The columns that take no NULL any more.
-fn without_null(applied: &Applied, home: Option<&str>) -> BTreeSet<Place> {
+fn without_null(applied: &Applied, home: Option<&str>) -> BTreeSet<ColumnName> {
     let Some((before, after)) = applied.before.as_deref().zip(applied.after.as_deref()) else { return BTreeSet::new() };
     let Some(database) = before.database.as_deref().or(home) else { return BTreeSet::new() };
     let table = lower(&TableName::new(database, &before.name));
@@ -571,7 +573,7 @@ pub(crate) fn copied_meanwhile(
              statement as a migration of its own when no client uses the old place any more, or accept the loss: --accept \
              {COPIED_MEANWHILE}."
         );
-        (index, Reason { code: COPIED_MEANWHILE.to_owned(), text })
+        (index, Reason::new(COPIED_MEANWHILE, text))
     };
     found.map(reason).collect()
 }

@@ -14,7 +14,7 @@ use crate::sql::Dialect;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Named {
     /// The first name without a database, where there is no default one: no server could find it.
-    pub homeless: Option<Homeless>,
+    pub unqualified: Option<UnqualifiedName>,
     /// Tables.
     pub tables: BTreeSet<TableName>,
     /// Databases that are dropped, with whatever they hold.
@@ -25,7 +25,7 @@ pub struct Named {
 
 /// A name that needs a database and has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Homeless {
+pub struct UnqualifiedName {
     /// The name.
     pub name: String,
     /// Where it stands: `FILE:LINE:COLUMN`.
@@ -39,16 +39,16 @@ impl Named {
         let tree = crate::ddl::parse(text, dialect);
         let called = procedures.follow(&tree, text, dialect, database);
         let is_of_rows = known.is_none() && (called.is_some() || part(&tree, text, dialect) == Part::Rows);
-        let (tables, homeless) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
+        let (tables, unqualified) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
             Some(change) => {
                 let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
                 (rows::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
             }
-            None => (tables_of(&tree, database), homeless(&tree, database)),
+            None => (tables_of(&tree, database), unqualified(&tree, database)),
         };
-        if self.homeless.is_none() {
+        if self.unqualified.is_none() {
             let place = format!("{file}:{}:{}", position.line, position.column);
-            self.homeless = homeless.map(|name| Homeless { name, place });
+            self.unqualified = unqualified.map(|name| UnqualifiedName { name, place });
         }
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
@@ -144,7 +144,7 @@ pub(super) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dia
 }
 
 /// The first name that needs a database and has none.
-fn homeless(tree: &Statement, database: Option<&str>) -> Option<String> {
+fn unqualified(tree: &Statement, database: Option<&str>) -> Option<String> {
     use Kind as K;
     let lives_in_one = of_tables(tree.kind)
         || matches!(

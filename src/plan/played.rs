@@ -1,7 +1,7 @@
 //! What a server did with a statement on an empty copy of its table, held against what the rules say. Where they differ, the
 //! more expensive answer counts.
 
-use super::{Draft, Labour, Played};
+use super::{Draft, Played};
 use crate::ddl::{Algorithm, Moves, Reason};
 
 impl Played {
@@ -42,12 +42,7 @@ impl Draft {
         self.judgement.lock = worst.lock;
         if algorithm < worst.algorithm {
             self.judgement.algorithm = Some(worst.algorithm);
-            self.job.labour = match worst.algorithm {
-                Algorithm::Instant => Labour::Nothing,
-                Algorithm::Nocopy => Labour::Keys,
-                Algorithm::Inplace => Labour::Rebuild,
-                Algorithm::Copy => Labour::Copy,
-            };
+            self.job.work = worst.algorithm.into();
             self.judgement.moves = if worst.algorithm < Algorithm::Inplace { Moves::Keys } else { Moves::Rows };
         }
     }
@@ -61,6 +56,6 @@ impl Draft {
     }
 
     fn differs(&mut self, text: String) {
-        self.judgement.reasons.insert(0, Reason { code: DIFFERS.to_owned(), text });
+        self.judgement.reasons.insert(0, Reason::new(DIFFERS, text));
     }
 }

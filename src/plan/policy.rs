@@ -23,7 +23,7 @@ pub enum AfterDrainTimeout {
 /// A way in which a statement can reach the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Way {
+pub enum Strategy {
     /// Everywhere at once.
     Toi,
     /// As several statements that are cheaper.
@@ -38,7 +38,7 @@ pub enum Way {
     PtOsc,
 }
 
-impl Way {
+impl Strategy {
     /// The words for the ways.
     pub const NAMES: [(&'static str, Self); 6] = [
         ("toi", Self::Toi),
@@ -73,7 +73,7 @@ pub struct Policy {
     pub min_serving: usize,
     /// The ways that no statement may take by itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub forbid: Vec<Way>,
+    pub forbid: Vec<Strategy>,
     /// How long dropped columns and tables are kept, so that the drop can be taken back; `None` where they are not. A plan
     /// holds the statements that keep them, and so does not rest on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,7 +82,7 @@ pub struct Policy {
 
 impl Policy {
     /// Whether a plan may choose this way.
-    pub fn allows(&self, way: Way) -> bool {
+    pub fn allows(&self, way: Strategy) -> bool {
         !self.forbid.contains(&way)
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::job::{Job, Labour};
+use super::job::WorkKind;
 use crate::ddl::Algorithm;
 
 /// Where a rate comes from, most trustworthy first.
@@ -250,8 +250,8 @@ impl Rates {
     /// no run shows is taken to be as much slower or faster as the slowest of the others.
     #[must_use]
     pub(crate) fn corrected(self, samples: &[Sample]) -> Self {
-        let seen = |algorithm| {
-            let usual = self.factor(Job::usual(algorithm).labour);
+        let seen = |algorithm: Algorithm| {
+            let usual = self.factor(algorithm.into());
             let mut factors: Vec<f64> = samples
                 .iter()
                 .filter(|sample| {
@@ -275,12 +275,12 @@ impl Rates {
     }
 
     /// What past runs say about a kind of work.
-    pub const fn factor(&self, labour: Labour) -> f64 {
-        match labour {
-            Labour::Nothing => 1.0,
-            Labour::Keys => self.factors[0],
-            Labour::Rebuild => self.factors[1],
-            Labour::Copy => self.factors[2],
+    pub const fn factor(&self, work: WorkKind) -> f64 {
+        match work {
+            WorkKind::Nothing => 1.0,
+            WorkKind::Keys => self.factors[0],
+            WorkKind::Rebuild => self.factors[1],
+            WorkKind::Copy => self.factors[2],
         }
     }
 

@@ -7,7 +7,7 @@ use super::facts::TableName;
 use super::input::Input;
 use super::local::Local;
 use super::loss;
-use super::meanwhile::History;
+use super::meanwhile::RowHistory;
 use super::named::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
 use super::origin::Origins;
 use super::rows::{self, Transactions};
@@ -62,7 +62,7 @@ impl Written<'_> {
 }
 
 /// A statement on the tables that the ones before it leave.
-struct Met {
+struct Judged {
     applied: Applied,
     judgement: Judgement,
     /// Its table is new in this plan.
@@ -92,7 +92,7 @@ pub(super) struct Reader<'c> {
     /// The tables whose rows the statements so far change.
     changed: BTreeSet<TableName>,
     origins: Origins,
-    history: History,
+    history: RowHistory,
     procedures: Procedures,
     catalog: &'c mut Catalog,
 }
@@ -110,7 +110,7 @@ impl<'c> Reader<'c> {
             transactions: Transactions::default(),
             changed: BTreeSet::new(),
             origins: Origins::default(),
-            history: History::new(catalog.clone()),
+            history: RowHistory::new(catalog.clone()),
             procedures: Procedures::default(),
             catalog,
         }
@@ -157,8 +157,8 @@ impl<'c> Reader<'c> {
         self.part_of = part_of;
         let (part, change) = self.part(written, known);
         self.transactions.follow(&tree, text, &part, self.drafts.len() + 1);
-        let met = self.meet(written, &part);
-        let mut draft = self.draft(written, part, met);
+        let judged = self.apply(written, &part);
+        let mut draft = self.draft(written, part, judged);
         match draft.part {
             Part::Rows => self.follow_rows(&mut draft, change.as_ref()),
             Part::Session => self.follow_settings(&tree, text, dialect),
@@ -182,7 +182,7 @@ impl<'c> Reader<'c> {
     }
 
     /// Runs a statement on the tables as they are at this point.
-    fn meet(&mut self, written: Written<'_>, part: &Part) -> Met {
+    fn apply(&mut self, written: Written<'_>, part: &Part) -> Judged {
         let Written { text, dialect, tree, database, .. } = written;
         let name = tree.objects.first();
         let existed = name.is_none_or(|name| self.exists(name, database));
@@ -204,7 +204,7 @@ impl<'c> Reader<'c> {
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        Met { applied, judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys }
+        Judged { applied, judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys }
     }
 
     /// What the server will do.
@@ -220,15 +220,16 @@ impl<'c> Reader<'c> {
         judgement
     }
 
-    fn draft(&mut self, written: Written<'_>, part: Part, met: Met) -> Draft {
+    fn draft(&mut self, written: Written<'_>, part: Part, judged: Judged) -> Draft {
         let Written { file, position, text, dialect, tree, database } = written;
         if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
             for (loss, _) in self.drafts.iter_mut().flat_map(|draft| &mut draft.destroys) {
                 loss.look_at(tree, text, database);
             }
         }
-        let own = self.own_values(written, &met);
-        let Met { applied, mut judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys } = met;
+        let own = self.own_values(written, &judged);
+        let Judged { applied, mut judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys } =
+            judged;
         let carried = self.local.carried(tree, text);
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
@@ -307,13 +308,13 @@ impl<'c> Reader<'c> {
     }
 
     /// What each node would compute by itself for the rows that are there.
-    fn own_values(&self, written: Written<'_>, met: &Met) -> Option<OwnValues> {
+    fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
         // An UPDATE in the place of the same statement has put the values there already.
         let puts = |last: &Draft| last.part == Part::Rows && last.part_of.written == self.part_of.written;
-        if met.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
+        if judged.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
             return None;
         }
-        let (before, after) = (met.applied.before.as_deref()?, met.applied.after.as_deref()?);
+        let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
         own_values(written.tree, written.text, before, after, written.dialect)
     }
 
@@ -434,7 +435,7 @@ fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<Alike>
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
     let asked = query.of(text);
-    let open = sql::tokens(asked, dialect).iter().any(|token| ENDS.iter().any(|word| token.is_word(asked, word)));
+    let open = sql::tokens(asked, dialect).iter().any(|token| token.is_any(asked, &ENDS));
     if open || !create.columns.is_empty() || create.if_not_exists || asked.starts_with('(') {
         return None;
     }

@@ -61,8 +61,7 @@ impl Transactions {
     pub(super) fn read(&mut self, text: &str, dialect: Dialect) {
         let tokens = tokens(text, dialect);
         let into = tokens.iter().position(|token| token.is_word(text, "INTO")).unwrap_or(tokens.len());
-        let is_set =
-            |at: usize| at > into || tokens.get(at + 1).is_some_and(|next| next.kind == TokenKind::Punct(b':'));
+        let is_set = |at: usize| at > into || tokens.get(at + 1).is_some_and(|next| next.is_punct(b':'));
         let named = |at: usize| variable(&tokens[at], text);
         let set: BTreeSet<String> = (0..tokens.len()).filter(|at| is_set(*at)).filter_map(named).collect();
         let of_before =
@@ -80,13 +79,11 @@ impl Transactions {
     pub(super) fn objection(&self, text: &str, dialect: Dialect) -> Option<Reason> {
         let used = variables(text, dialect);
         let name = self.stale.iter().find(|name| used.contains(*name))?;
-        Some(Reason {
-            code: "value-of-before".to_owned(),
-            text: format!(
-                "It uses @{name}, which was computed before a schema change and would have another value now. Compute it after \
-                 the schema change."
-            ),
-        })
+        let text = format!(
+            "It uses @{name}, which was computed before a schema change and would have another value now. Compute it after \
+             the schema change."
+        );
+        Some(Reason::new("value-of-before", text))
     }
 
     /// How the statement is run, as far as it shows by itself.

@@ -153,10 +153,10 @@ pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
 fn of_transaction(text: &str) -> Part {
     let mut words = text.split_whitespace().map(str::to_ascii_uppercase);
     if words.next().is_some_and(|word| word.starts_with("ROLLBACK")) {
-        return Part::Foreign(Reason {
-            code: "rollback".to_owned(),
-            text: "It takes back the row changes before it. Leave out these and the ROLLBACK.".to_owned(),
-        });
+        return Part::Foreign(Reason::new(
+            "rollback",
+            "It takes back the row changes before it. Leave out these and the ROLLBACK.",
+        ));
     }
     Part::LeftOut("Row changes up to COMMIT run as one transaction; schema changes commit by themselves.")
 }
@@ -164,7 +164,7 @@ fn of_transaction(text: &str) -> Part {
 /// `SELECT .. INTO @a`, `SELECT @a := ..`
 fn sets_variables(text: &str, dialect: Dialect) -> bool {
     let tokens = sql::tokens(text, dialect);
-    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.kind == TokenKind::Punct(byte));
+    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     tokens.iter().enumerate().any(|(at, token)| {
         let into = at.checked_sub(1).is_some_and(|before| tokens[before].is_word(text, "INTO"));
         token.kind == TokenKind::Variable
@@ -294,17 +294,11 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
         "xor",
     ];
     let tokens = sql::tokens(text, dialect);
-    let is = |at: Option<usize>, words: &[&str]| {
-        at.and_then(|at| tokens.get(at)).is_some_and(|token| words.iter().any(|word| token.is_word(text, word)))
-    };
-    let punct = |at: Option<usize>, byte: u8| {
-        at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(byte))
-    };
-    for (at, token) in tokens.iter().enumerate() {
-        if !matches!(token.kind, TokenKind::Word | TokenKind::Quoted) {
-            continue;
-        }
-        let name = sql::unquote(token.text(text), token.kind, dialect).to_lowercase();
+    let token_at = |at: Option<usize>| tokens.get(at?);
+    let is = |at, words: &[&str]| token_at(at).is_some_and(|token| token.is_any(text, words));
+    let punct = |at, byte| token_at(at).is_some_and(|token| token.is_punct(byte));
+    for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
+        let name = token.unquoted(text, dialect).to_lowercase();
         let before = at.checked_sub(1);
         let of_another = punct(before, b'.');
         // `INSERT INTO d.t (a)` names columns there.
@@ -336,12 +330,10 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
 
 fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
     let does = beyond_reading(text, dialect)?;
-    Some(Reason {
-        code: "query-refused".to_owned(),
-        text: format!(
-            "It {does}, and would do so in each session that the migration needs. Do it in an INSERT or UPDATE, or leave it out."
-        ),
-    })
+    let text = format!(
+        "It {does}, and would do so in each session that the migration needs. Do it in an INSERT or UPDATE, or leave it out."
+    );
+    Some(Reason::new("query-refused", text))
 }
 
 /// Why the values of a SET cannot be evaluated again in each session, or not read by the server as they are read here.
@@ -365,9 +357,8 @@ fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option
 
 /// The node that gets a statement runs what such a comment holds, and the other nodes skip it (10.11.19).
 fn for_one_node(text: &str) -> Option<Reason> {
-    sql::is_for_one_node(text).then(|| Reason {
-        code: "several-statements".to_owned(),
-        text: "It has a comment /*!99997 .. */, which only one node runs. Leave it out.".to_owned(),
+    sql::is_for_one_node(text).then(|| {
+        Reason::new("several-statements", "It has a comment /*!99997 .. */, which only one node runs. Leave it out.")
     })
 }
 
@@ -386,25 +377,20 @@ fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
     ];
     const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
     let tokens = sql::tokens(text, dialect);
-    let refuse = |text: String| Some(Reason { code: "query-refused".to_owned(), text });
-    let is_one = |words: &[&str], token: &sql::Token| words.iter().any(|word| token.is_word(text, word));
+    let refuse = |text: String| Some(Reason::new("query-refused", text));
     // ANALYZE FORMAT=JSON UPDATE ..
-    if tokens.first().is_some_and(|first| is_one(&["ANALYZE"], first))
-        && tokens
-            .iter()
-            .find(|token| is_one(&["SELECT", "WITH"], token) || is_one(&VERBS, token))
-            .is_some_and(|verb| is_one(&VERBS, verb))
+    let verb = tokens.iter().find(|token| token.is_any(text, &["SELECT", "WITH"]) || token.is_any(text, &VERBS));
+    if tokens.first().is_some_and(|first| first.is_word(text, "ANALYZE"))
+        && verb.is_some_and(|verb| verb.is_any(text, &VERBS))
     {
         return refuse("ANALYZE runs the statement and changes rows. Leave out the word ANALYZE.".to_owned());
     }
-    for (at, token) in
-        tokens.iter().enumerate().filter(|(_, token)| matches!(token.kind, TokenKind::Word | TokenKind::Quoted))
-    {
+    for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
         if token.is_word(text, "INTO") && !sets_variables(text, dialect) {
             return refuse("It keeps what it reads in a file on one node. Leave it out.".to_owned());
         }
-        let calls = matches!(tokens.get(at + 1), Some(next) if next.kind == TokenKind::Punct(b'('));
-        let name = sql::unquote(token.text(text), token.kind, dialect).to_lowercase();
+        let calls = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'('));
+        let name = token.unquoted(text, dialect).to_lowercase();
         let known =
             crate::ddl::gives_one_value(&name) || WORDS.contains(&name.as_str()) || LEFT_OUT.contains(&name.as_str());
         if calls && !known {
@@ -417,20 +403,20 @@ fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
 }
 
 fn setting_refused(text: impl Into<String>) -> Reason {
-    Reason { code: "setting-refused".to_owned(), text: text.into() }
+    Reason::new("setting-refused", text)
 }
 
 /// A client sends all that stands between two delimiters at once, and a server runs one statement after the other: those
 /// after the first would go unchecked.
 fn several(text: &str, dialect: Dialect) -> Option<Reason> {
     let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
-    (count > 1).then(|| Reason {
-        code: "several-statements".to_owned(),
-        text: format!(
+    (count > 1).then(|| Reason::new(
+        "several-statements",
+        format!(
             "{count} statements stand here between two delimiters. End each with the delimiter that is in force, or set it \
              back to `;` before them."
         ),
-    })
+    ))
 }
 
 /// The first setting that has no place here, and why.
@@ -501,7 +487,7 @@ fn switch_within(text: &str, dialect: Dialect) -> Option<&'static str> {
     let tokens = sql::tokens(text, dialect);
     let mut sets = false;
     for (at, token) in tokens.iter().enumerate() {
-        let value = || sql::unquote(token.text(text), token.kind, dialect);
+        let value = || token.unquoted(text, dialect);
         match token.kind {
             TokenKind::Punct(b';') => sets = false,
             TokenKind::String => {
@@ -531,19 +517,15 @@ pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
     let sets = |name: &str| assignments.iter().any(|one| one.scope == Scope::Session && one.name == name);
     let mut limits = Vec::new();
     if sets("max_statement_time") {
-        limits.push(Reason {
-            code: "time-limit".to_owned(),
-            text: "max_statement_time counts in RSU: it stops the statement on that node, and the run undoes what was \
-                   done. In TOI it is removed: each node has its own clock, and one could stop the statement while the \
-                   others finish it."
-                .to_owned(),
-        });
+        limits.push(Reason::new(
+            "time-limit",
+            "max_statement_time counts in RSU: it stops the statement on that node, and the run undoes what was \
+             done. In TOI it is removed: each node has its own clock, and one could stop the statement while the \
+             others finish it.",
+        ));
     }
     if sets("lock_wait_timeout") {
-        limits.push(Reason {
-            code: "lock-wait".to_owned(),
-            text: "lock_wait_timeout counts in RSU. In TOI the servers ignore it.".to_owned(),
-        });
+        limits.push(Reason::new("lock-wait", "lock_wait_timeout counts in RSU. In TOI the servers ignore it."));
     }
     limits
 }
@@ -568,7 +550,7 @@ fn foreign(kind: Kind) -> Part {
         Class::Admin => "It administers one server and is not a schema change; run it on the node that is meant.",
         Class::Unknown | Class::Ddl => "What it does is unknown.",
     };
-    Part::Foreign(Reason { code: "not-ddl".to_owned(), text: text.to_owned() })
+    Part::Foreign(Reason::new("not-ddl", text))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub struct Situation<'a> {
     pub obstacles: &'a BTreeMap<usize, Vec<Reason>>,
     /// By statement: what the rows have against a roll of it, and against a roll only.
     pub misfits: &'a BTreeMap<usize, Reason>,
-    /// The copying tool is at hand.
+    /// The copying tool is installed.
     pub copies: bool,
     /// The database for tables of the run's own.
     pub home: &'a str,
@@ -62,5 +62,10 @@ impl<'a> Situation<'a> {
             home,
             unguardable: &NO_REASONS,
         }
+    }
+
+    /// Whether the user has accepted this code.
+    pub(super) fn accepts(&self, code: &str) -> bool {
+        self.accepted.iter().any(|accepted| accepted == code)
     }
 }

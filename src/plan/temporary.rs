@@ -9,18 +9,17 @@ use super::facts::TableName;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{Catalog, Lookup};
 use crate::ddl::{Reason, parse};
-use crate::sql::{Dialect, Span, tokens};
+use crate::sql::{Dialect, Span, spliced, tokens};
 
 /// Why a temporary table cannot be made as it is written; `None` for all other statements.
 pub(super) fn in_one_session(tree: &Statement) -> Option<Reason> {
     let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
-    makes.then(|| Reason {
-        code: "temporary-table".to_owned(),
-        text: "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
-               table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
-               another name, and leave out TEMPORARY."
-            .to_owned(),
-    })
+    makes.then(|| Reason::new(
+        "temporary-table",
+        "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
+         table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
+         another name, and leave out TEMPORARY.",
+    ))
 }
 
 /// What runs in the place of statements that make and drop temporary tables. `before` is what is known of the tables before the
@@ -68,10 +67,6 @@ pub(super) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
 fn lasting<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, &'t str)>) -> String {
     let word = tokens(sql, dialect).into_iter().find(|token| token.is_word(sql, "TEMPORARY"));
     let mut places: Vec<(Span, &str)> = word.map(|word| (word.span, "")).into_iter().chain(places).collect();
-    places.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
-    let mut text = sql.to_owned();
-    for (span, new) in places {
-        text.replace_range(span.start as usize..span.end as usize, new);
-    }
-    text.replacen("  ", " ", 1)
+    places.sort_by_key(|(span, _)| span.start);
+    spliced(sql, places.into_iter().map(|(span, new)| (span.range(), new))).replacen("  ", " ", 1)
 }

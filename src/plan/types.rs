@@ -307,6 +307,11 @@ impl PlannedStatement {
         })
     }
 
+    /// All its reasons, as one text.
+    pub(crate) fn why(&self) -> String {
+        self.reasons.iter().map(|reason| reason.text.as_str()).collect::<Vec<_>>().join(" ")
+    }
+
     /// What each clause does, in a word: `add_column`.
     pub fn clauses(&self) -> impl Iterator<Item = &str> {
         self.operations.iter().map(|clause| clause.op.as_str())
@@ -394,6 +399,16 @@ impl Plan {
         pass.flat_map(|pass| &pass.statements).filter_map(|index| self.statement(*index)).collect()
     }
 
+    /// The statements that are refused.
+    pub(crate) fn refused(&self) -> impl Iterator<Item = &PlannedStatement> {
+        self.statements.iter().filter(|statement| statement.method == Method::Refuse)
+    }
+
+    /// Whether the user has accepted this code.
+    pub(crate) fn accepts(&self, code: &str) -> bool {
+        self.accepted.iter().any(|accepted| accepted == code)
+    }
+
     /// The data that it destroys, statement by statement.
     pub fn destroys(&self) -> impl Iterator<Item = &Destroyed> {
         self.statements.iter().flat_map(|statement| &statement.destroys)
@@ -402,22 +417,12 @@ impl Plan {
     /// Whether another plan sends the same texts by the same methods, in the same order and in the same sessions, whatever
     /// it expects them to cost.
     pub(crate) fn does_the_same(&self, other: &Self) -> bool {
-        let deed = |one: &PlannedStatement| {
-            let PlannedStatement {
-                sql,
-                session,
-                database,
-                execute,
-                method,
-                conversion_window,
-                guards,
-                copy,
-                way_back,
-                ..
-            } = one.clone();
-            (sql, session, database, execute, method, conversion_window, guards, copy, way_back)
+        let same = |(one, other): (&PlannedStatement, &PlannedStatement)| {
+            (&one.sql, &one.execute, one.method) == (&other.sql, &other.execute, other.method)
+                && (&one.session, &one.database) == (&other.session, &other.database)
+                && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
+                && (&one.copy, &one.way_back) == (&other.copy, &other.way_back)
         };
-        let same = |(one, other)| deed(one) == deed(other);
         self.passes == other.passes
             && self.statements.len() == other.statements.len()
             && self.statements.iter().zip(&other.statements).all(same)

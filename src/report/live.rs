@@ -21,7 +21,7 @@ pub struct Screen {
 }
 
 /// A line that never becomes wider than the terminal: a line that wraps could not be taken back.
-struct Line {
+struct ScreenLine {
     text: String,
     left: usize,
     colour: bool,
@@ -34,12 +34,12 @@ const STALL: u64 = 500;
 const PLAIN: Ansi = Ansi::new();
 const BOLD: Ansi = Ansi::new().bold();
 const DIM: Ansi = Ansi::new().dimmed();
+const GREEN: Ansi = AnsiColor::Green.on_default();
+const YELLOW: Ansi = AnsiColor::Yellow.on_default();
+const RED: Ansi = AnsiColor::Red.on_default();
+const CYAN: Ansi = AnsiColor::Cyan.on_default();
 
-const fn colour(colour: AnsiColor) -> Ansi {
-    Ansi::new().fg_color(Some(anstyle::Color::Ansi(colour)))
-}
-
-impl Line {
+impl ScreenLine {
     fn new(screen: Screen) -> Self {
         // The last column stays free: some terminals wrap as soon as it is written.
         Self {
@@ -85,8 +85,8 @@ impl Line {
 /// something goes on.
 pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<String> {
     let width = usize::from(screen.style.width);
-    let line = || Line::new(screen);
-    let doing = line().add(colour(AnsiColor::Cyan), &spinner(turn, screen.unicode).to_string());
+    let line = || ScreenLine::new(screen);
+    let doing = line().add(CYAN, &spinner(turn, screen.unicode).to_string());
     let doing = doing.add(PLAIN, " ").add(PLAIN, if board.doing.is_empty() { "beginning" } else { &board.doing });
     if board.began == 0.0 || board.nodes.is_empty() {
         return vec![doing.text];
@@ -112,8 +112,8 @@ pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<
         for note in board.notes.iter().skip(skip) {
             let style = match note.tone {
                 Tone::Plain => PLAIN,
-                Tone::Warn => colour(AnsiColor::Yellow),
-                Tone::Bad => colour(AnsiColor::Red).bold(),
+                Tone::Warn => YELLOW,
+                Tone::Bad => RED.bold(),
             };
             let since = format!("{:>8}  ", since(note.at - board.began));
             lines.push(line().add(DIM, &since).add(style, &note.text).text);
@@ -129,12 +129,12 @@ pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<
 /// How much of the run is done, and when it is expected to end.
 fn whole(board: &Board, now: f64, screen: Screen) -> String {
     let gone = (now - board.began).max(0.0);
-    let line = Line::new(screen);
+    let line = ScreenLine::new(screen);
     let Some((part, left)) = board.part(now).zip(board.left(now)) else {
         return line.add(DIM, &format!("{} so far", since(gone))).text;
     };
     let width = usize::from(screen.style.width).saturating_sub(34).clamp(6, 40);
-    let line = bar(line, part, width, colour(AnsiColor::Green), screen.unicode);
+    let line = bar(line, part, width, GREEN, screen.unicode);
     let end = clock(now + left, screen.offset);
     let left = if left < 1.0 { "nearly done".to_owned() } else { format!("{} left", seconds(left)) };
     line.add(BOLD, &format!(" {:>3.0} %", part * 100.0))
@@ -147,18 +147,18 @@ fn whole(board: &Board, now: f64, screen: Screen) -> String {
 fn node(row: &Row, names: usize, now: f64, screen: Screen) -> String {
     let waits = row.stage == Stage::Serving;
     let (sign, style) = match (row.stage, screen.unicode) {
-        (Stage::Serving, true) if row.done => ("✓", colour(AnsiColor::Green)),
-        (Stage::Serving, false) if row.done => ("+", colour(AnsiColor::Green)),
+        (Stage::Serving, true) if row.done => ("✓", GREEN),
+        (Stage::Serving, false) if row.done => ("+", GREEN),
         (Stage::Serving, _) => (" ", PLAIN),
-        (Stage::Draining, true) => ("░", colour(AnsiColor::Yellow)),
-        (Stage::Changing | Stage::Copying, true) => ("█", colour(AnsiColor::Blue).bold()),
-        (Stage::Down, true) => ("█", colour(AnsiColor::Magenta)),
-        (Stage::CatchingUp | Stage::Settling, true) => ("▒", colour(AnsiColor::Cyan)),
-        (Stage::Failed, true) => ("✗", colour(AnsiColor::Red).bold()),
-        (Stage::Failed, false) => ("!", colour(AnsiColor::Red).bold()),
-        (_, false) => ("*", colour(AnsiColor::Yellow)),
+        (Stage::Draining, true) => ("░", YELLOW),
+        (Stage::Changing | Stage::Copying, true) => ("█", AnsiColor::Blue.on_default().bold()),
+        (Stage::Down, true) => ("█", AnsiColor::Magenta.on_default()),
+        (Stage::CatchingUp | Stage::Settling, true) => ("▒", CYAN),
+        (Stage::Failed, true) => ("✗", RED.bold()),
+        (Stage::Failed, false) => ("!", RED.bold()),
+        (_, false) => ("*", YELLOW),
     };
-    let line = Line::new(screen).cell(BOLD, &row.node, names).add(PLAIN, " ").add(style, sign).add(PLAIN, " ");
+    let line = ScreenLine::new(screen).cell(BOLD, &row.node, names).add(PLAIN, " ").add(style, sign).add(PLAIN, " ");
     let line = line.cell(if waits { DIM } else { style }, row.stage.words(), 12);
     if waits {
         return line.text;
@@ -184,16 +184,16 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
     let Pulse(writes, commit, queue, paused) = board.pulse.back().copied().unwrap_or_default();
     let width = usize::from(screen.style.width).saturating_sub(names + 20).clamp(5, 60);
     let shown = || board.pulse.iter().skip(board.pulse.len().saturating_sub(width));
-    let label = |text: &str| Line::new(screen).cell(DIM, text, names.max(6) + 1);
+    let label = |text: &str| ScreenLine::new(screen).cell(DIM, text, names.max(6) + 1);
     // The newest one stands beside its figure, from the beginning.
     let chart = |text: &str| label(text).add(PLAIN, &" ".repeat(width - shown().count()));
     let sign = |value, most| {
         if screen.unicode { bars(value, most, "▁▂▃▄▅▆▇█") } else { bars(value, most, "..::++##") }
     };
     let slow = |millis: u64| match millis {
-        0..STALL => colour(AnsiColor::Green),
-        STALL..=1_000 => colour(AnsiColor::Yellow),
-        _ => colour(AnsiColor::Red),
+        0..STALL => GREEN,
+        STALL..=1_000 => YELLOW,
+        _ => RED,
     };
 
     let most = board.pulse.iter().map(|pulse| pulse.0).max().unwrap_or(0).max(1);
@@ -202,8 +202,8 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
         let (sign, style) = match *writes {
             // No client writes, or none can.
             0 if *commit < STALL => (' ', PLAIN),
-            0 => (if screen.unicode { '×' } else { 'x' }, colour(AnsiColor::Red)),
-            writes => (sign(writes, most), colour(AnsiColor::Green)),
+            0 => (if screen.unicode { '×' } else { 'x' }, RED),
+            writes => (sign(writes, most), GREEN),
         };
         rate = rate.add(style, &sign.to_string());
     }
@@ -213,8 +213,7 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
     for Pulse(_, commit, ..) in shown() {
         time = time.add(slow(*commit), &sign(*commit, longest).to_string());
     }
-    let figure =
-        |line: Line, value: String, bad: bool| line.add(if bad { colour(AnsiColor::Yellow) } else { PLAIN }, &value);
+    let figure = |line: ScreenLine, value: String, bad: bool| line.add(if bad { YELLOW } else { PLAIN }, &value);
     let held = figure(label("queue"), queue.to_string(), queue > 100).add(DIM, "  flow control ");
     let held = figure(held, format!("{} %", paused / 10), paused > 20);
     // Nothing has been measured yet.
@@ -229,7 +228,7 @@ fn bars(value: u64, most: u64, signs: &str) -> char {
     signs.chars().nth(at).unwrap_or('#')
 }
 
-fn bar(line: Line, part: f64, width: usize, style: Ansi, unicode: bool) -> Line {
+fn bar(line: ScreenLine, part: f64, width: usize, style: Ansi, unicode: bool) -> ScreenLine {
     let full = ((width as f64) * part.clamp(0.0, 1.0)).round() as usize;
     let (done, open) = if unicode { ("━", "─") } else { ("#", "-") };
     line.add(style, &done.repeat(full)).add(DIM, &open.repeat(width - full))

@@ -8,25 +8,25 @@ use super::track::{Board, Stage};
 pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
     let mut page = Page(String::new());
     let running = u8::from(board.began > 0.0 && exit_code.is_none());
-    page.one("run_active", "gauge", "Whether a run is in progress.", running);
+    page.gauge("run_active", "Whether a run is in progress.", running);
     let info = format!("{{run=\"{}\",command=\"{}\"}}", label(&board.run), label(&board.command));
     page.family("run_info", "gauge", "The run that this file is about.", &[(info, 1.0)]);
     if board.began > 0.0 {
-        page.one("run_start_time_seconds", "gauge", "When the run began, in seconds since 1970.", board.began);
+        page.gauge("run_start_time_seconds", "When the run began, in seconds since 1970.", board.began);
     }
     if let Some(part) = board.part(now) {
-        page.one("run_progress_ratio", "gauge", "How much of the run is done, by time, from 0 to 1.", three(part));
+        page.gauge("run_progress_ratio", "How much of the run is done, by time, from 0 to 1.", three(part));
     }
     if let Some(left) = board.left(now) {
         let text = "When the run is expected to end, in seconds since 1970.";
-        page.one("run_expected_end_time_seconds", "gauge", text, (now + left).round());
+        page.gauge("run_expected_end_time_seconds", text, (now + left).round());
     }
     if let Some(code) = exit_code {
-        page.one("run_exit_code", "gauge", "The exit code of the command, see docs/exit-codes.md.", code);
-        page.one("run_end_time_seconds", "gauge", "When the command ended, in seconds since 1970.", now.round());
+        page.gauge("run_exit_code", "The exit code of the command, see docs/exit-codes.md.", code);
+        page.gauge("run_end_time_seconds", "When the command ended, in seconds since 1970.", now.round());
     }
     let needed = u8::from(exit_code.map_or(board.needs_person, needs_person));
-    page.one("run_needs_person", "gauge", "Whether the run waits for a person, or did not do its work.", needed);
+    page.gauge("run_needs_person", "Whether the run waits for a person, or did not do its work.", needed);
     let stages: Vec<(String, f64)> = board
         .nodes
         .iter()
@@ -39,19 +39,15 @@ pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
         })
         .collect();
     page.family("node_stage", "gauge", "The stage of each node: 1 for its stage, 0 for the others.", &stages);
-    page.one("writes_total", "counter", "Write sets that the cluster replicated since the run began.", board.writes);
+    let text = "Write sets that the cluster replicated since the run began.";
+    page.family("writes_total", "counter", text, &[(String::new(), board.writes as f64)]);
     let text = "The longest commit of a small write that the run makes.";
-    page.one("longest_commit_seconds", "gauge", text, board.longest as f64 / 1e3);
+    page.gauge("longest_commit_seconds", text, board.longest as f64 / 1e3);
     if let Some(pulse) = board.pulse.back().filter(|_| exit_code.is_none()) {
-        page.one(
-            "commit_seconds",
-            "gauge",
-            "How long a small write of the run takes to commit now.",
-            pulse.1 as f64 / 1e3,
-        );
-        page.one("receive_queue_length", "gauge", "Write sets that wait on the node where most do.", pulse.2);
+        page.gauge("commit_seconds", "How long a small write of the run takes to commit now.", pulse.1 as f64 / 1e3);
+        page.gauge("receive_queue_length", "Write sets that wait on the node where most do.", pulse.2 as f64);
         let text = "The part of the last second in which flow control paused writes.";
-        page.one("flow_control_paused_ratio", "gauge", text, pulse.3 as f64 / 1e3);
+        page.gauge("flow_control_paused_ratio", text, pulse.3 as f64 / 1e3);
     }
     page.0
 }
@@ -74,8 +70,8 @@ fn label(text: &str) -> String {
 struct Page(String);
 
 impl Page {
-    fn one(&mut self, name: &str, kind: &str, help: &str, value: impl Into<Number>) {
-        self.family(name, kind, help, &[(String::new(), value.into().0)]);
+    fn gauge(&mut self, name: &str, help: &str, value: impl Into<f64>) {
+        self.family(name, "gauge", help, &[(String::new(), value.into())]);
     }
 
     fn family(&mut self, name: &str, kind: &str, help: &str, samples: &[(String, f64)]) {
@@ -86,28 +82,6 @@ impl Page {
         for (labels, value) in samples {
             let _ = writeln!(self.0, "galera_schema_{name}{labels} {value}");
         }
-    }
-}
-
-/// Every value of the format is a float.
-struct Number(f64);
-
-impl From<f64> for Number {
-    fn from(value: f64) -> Self {
-        Self(value)
-    }
-}
-
-impl From<u8> for Number {
-    fn from(value: u8) -> Self {
-        Self(value.into())
-    }
-}
-
-impl From<u64> for Number {
-    #[allow(clippy::cast_precision_loss, reason = "the format has floats only")]
-    fn from(value: u64) -> Self {
-        Self(value as f64)
     }
 }
 

@@ -9,6 +9,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
+use super::style::count;
 use super::track::{Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
@@ -238,11 +239,7 @@ impl<'a> Facts<'a> {
 
     fn statements(&self, html: &mut String) {
         let Some(plan) = &self.plan else { return };
-        let _ = writeln!(
-            html,
-            "<section id=\"statements\">\n<h2>{}</h2>",
-            words::count(plan.statements.len(), "statement")
-        );
+        let _ = writeln!(html, "<section id=\"statements\">\n<h2>{}</h2>", count(plan.statements.len(), "statement"));
         for statement in &plan.statements {
             self.statement(statement, html);
         }
@@ -250,8 +247,7 @@ impl<'a> Facts<'a> {
     }
 
     fn statement(&self, statement: &PlannedStatement, html: &mut String) {
-        let algorithm = statement.algorithm.as_ref().and_then(|algorithm| serde_json::to_value(algorithm).ok());
-        let algorithm = algorithm.as_ref().and_then(Value::as_str).map_or(String::new(), |word| format!("{word} · "));
+        let algorithm = statement.algorithm.map_or(String::new(), |algorithm| format!("{} · ", algorithm.keyword()));
         let _ = write!(
             html,
             "<div class=\"statement\">\n<header><span class=\"pill\">{}</span><b>{}</b><span>{}{}:{}</span></header>\n",
@@ -363,7 +359,7 @@ impl<'a> Facts<'a> {
         let _ = writeln!(
             html,
             "<section id=\"checks\">\n<h2>{passed} of {} passed before it began</h2>\n<ul class=\"plain\">",
-            words::count(checks.len(), "check")
+            count(checks.len(), "check")
         );
         for (class, sign, text) in checks {
             let _ = writeln!(

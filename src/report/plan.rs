@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt::Write;
 
+use super::style::count;
 use super::{Style, one_line, printable, table};
 use crate::ddl;
 use crate::plan::check::{Finding, Verdict};
@@ -52,36 +53,18 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
     for destroyed in plan.destroys() {
         let _ = writeln!(page, "{}", style.bad(&printable(&format!("Destroys data: {destroyed}"))));
     }
-    let count = plan.statements.len();
-    let refused: Vec<String> = plan
-        .statements
-        .iter()
-        .filter(|statement| statement.method == Method::Refuse)
-        .map(|statement| statement.index.to_string())
-        .collect();
-    let _ = match refused.as_slice() {
+    let all = plan.statements.len();
+    let refused: Vec<usize> = plan.refused().map(|statement| statement.index).collect();
+    let line = match refused.as_slice() {
         [] if findings.iter().any(|finding| finding.verdict >= Verdict::Failed) => {
-            writeln!(page, "{}", style.bad("The cluster is not ready. Nothing can run now."))
+            style.bad("The cluster is not ready. Nothing can run now.")
         }
-        [] => {
-            let plural = if count == 1 { "" } else { "s" };
-            let head = style.good(&format!("Can run: {count} statement{plural}."));
-            writeln!(page, "{head} {}", totals(plan))
-        }
-        [_] if count == 1 => writeln!(page, "{}", style.bad("Refused: nothing will run.")),
-        [one] => {
-            writeln!(
-                page,
-                "{}",
-                style.bad(&format!("Refused: nothing will run, because of statement {one} of {count}."))
-            )
-        }
-        many => {
-            let text = format!("Refused: nothing will run, because of {} of {count} statements.", many.len());
-            writeln!(page, "{}", style.bad(&text))
-        }
+        [] => format!("{} {}", style.good(&format!("Can run: {}.", count(all, "statement"))), totals(plan)),
+        [_] if all == 1 => style.bad("Refused: nothing will run."),
+        [one] => style.bad(&format!("Refused: nothing will run, because of statement {one} of {all}.")),
+        many => style.bad(&format!("Refused: nothing will run, because of {} of {all} statements.", many.len())),
     };
-    page
+    format!("{page}{line}\n")
 }
 
 /// The longest stall, its worst case, and how long all of it takes.

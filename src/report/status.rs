@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::{Style, table};
 use crate::ddl::Kept;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::facts::{Blocker, NodeFacts, NodeObservation, NodeState, Seen, unseen_nodes};
+use crate::plan::facts::{
+    Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
+};
 use crate::run::OpenRun;
 
 /// Everything that was seen at one moment.
@@ -37,14 +39,14 @@ pub struct BalancerStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// What it says about each node that stands behind it.
-    pub nodes: BTreeMap<String, Standing>,
+    pub nodes: BTreeMap<String, NodeInBalancer>,
     /// What a person should know about it.
     pub notes: Vec<String>,
 }
 
 /// What a balancer says about a node.
 #[derive(Clone, Debug, Serialize)]
-pub struct Standing {
+pub struct NodeInBalancer {
     /// `serving`, `backup`, `draining`, `maintenance`, `down`, `unknown`.
     pub standing: String,
     /// Whether new sessions go there.
@@ -64,7 +66,7 @@ impl Status {
     }
 
     fn seen(&self) -> impl Iterator<Item = (&str, &NodeFacts)> {
-        self.nodes.iter().filter_map(|node| Some((node.node.as_str(), node.facts.as_ref().ok()?)))
+        seen_nodes(&self.nodes)
     }
 
     /// What does not fit together, one sentence each, worst first.
@@ -89,40 +91,27 @@ impl Status {
 
     /// What stands in the way of a schema change besides the checks of the nodes: an open run, and the balancers.
     pub(crate) fn obstacles(&self) -> Vec<Finding> {
-        let finding = |check: &str, saw: String, advice: String| Finding {
-            check: check.to_owned(),
-            verdict: Verdict::Failed,
-            node: None,
-            saw,
-            advice,
-        };
+        let finding = |check, saw: String, advice: &str| Finding::new(check, Verdict::Failed, saw, advice);
         let mut found = Vec::new();
         match &self.run {
-            Ok(Some(run)) => found.push(finding("run", run.what(), run.way_on().to_owned())),
+            Ok(Some(run)) => found.push(finding("run", run.what(), run.way_on())),
             Ok(None) => {}
-            Err(why) => {
-                found.push(finding("run", format!("Whether a run is open could not be seen: {why}."), String::new()))
-            }
+            Err(why) => found.push(finding("run", format!("Whether a run is open could not be seen: {why}."), "")),
         }
         for balancer in &self.balancers {
             let mut beside = Vec::new();
             self.beside_balancer(balancer, &mut beside);
             beside.extend(balancer.error.clone());
-            found.extend(beside.into_iter().map(|saw| finding("balancer", saw, String::new())));
+            found.extend(beside.into_iter().map(|saw| finding("balancer", saw, "")));
         }
         found
     }
 
     fn among_nodes(&self, found: &mut Vec<String>) {
         let mut differ = |what: &str, value: &dyn Fn(&NodeFacts) -> String, advice: &str| {
-            let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-            for (name, facts) in self.seen() {
-                values.entry(value(facts)).or_default().push(name);
-            }
+            let values = nodes_by(&self.nodes, value);
             if values.len() > 1 {
-                let groups: Vec<String> =
-                    values.iter().map(|(value, nodes)| format!("{value} on {}", nodes.join(", "))).collect();
-                found.push(format!("{what} differs: {}. {advice}", groups.join("; ")));
+                found.push(format!("{what} differs: {}. {advice}", on_nodes(&values)));
             }
         };
         differ(

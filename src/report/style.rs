@@ -1,4 +1,4 @@
-//! How wide a page is and whether it may be coloured, and the one look that all tables have.
+//! How wide a page is and whether it may be coloured, the one look that all tables have, and plurals.
 
 use anstyle::{AnsiColor, Style as Ansi};
 use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle};
@@ -61,4 +61,9 @@ pub fn table<'a>(style: Style, header: impl IntoIterator<Item = &'a str>) -> Tab
         first.set_constraint(ColumnConstraint::ContentWidth);
     }
     table
+}
+
+/// "1 statement", "3 statements".
+pub(super) fn count(number: usize, what: &str) -> String {
+    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Style;
 use super::plan::{Detail, human};
 use super::run::{Line, answer, show};
-use super::status::{self, BalancerStatus, Standing, Status};
+use super::status::{self, BalancerStatus, NodeInBalancer, Status};
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::event::{EVENT_VERSION, Event, Seconds, Stamped, UpgradeEvent};
@@ -74,7 +74,10 @@ fn the_status_of_a_cluster() {
     nodes[1].facts.as_mut().unwrap().desync_count = 1;
     nodes[2].facts = Err(Unseen { why: "connection refused".to_owned(), grant: None });
     let standing = |node: &str, standing: &str, usable: bool| {
-        (node.to_owned(), Standing { standing: standing.to_owned(), usable, sessions: Some(7), places: Vec::new() })
+        (
+            node.to_owned(),
+            NodeInBalancer { standing: standing.to_owned(), usable, sessions: Some(7), places: Vec::new() },
+        )
     };
     let balancer = BalancerStatus {
         name: "haproxy a".to_owned(),

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use serde_json::{Value, json};
 
 use super::Style;
+use super::style::count;
 use crate::run::OpenRun;
 use crate::verify::{Comparison, Difference};
 
@@ -42,9 +43,8 @@ pub fn human(
     let nodes = comparison.nodes.join(", ");
     let objects = comparison.objects;
     let verdict = if !comparison.differences.is_empty() {
-        let count = comparison.differences.len();
-        let (objects_are, differ) = if objects == 1 { ("object", "") } else { ("objects", "") };
-        style.bad(&format!("{count} of {objects} {objects_are} differ{differ} between the nodes {nodes}."))
+        let (different, all) = (comparison.differences.len(), count(objects, "object"));
+        style.bad(&format!("{different} of {all} differ between the nodes {nodes}."))
     } else if !comparison.unreadable.is_empty() || !missing.is_empty() || comparison.nodes.is_empty() {
         style.warn(&format!(
             "No difference in what could be read of {objects} objects on {}, but not everything could be read.",

@@ -9,7 +9,7 @@ use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
 use super::window::{TransferForecast, Window};
 use super::{ProviderVersion, known, packages, quorum as votes};
 use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
-use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
+use crate::plan::facts::{NodeFacts, NodeObservation, nodes_by, on_nodes, seen_node, seen_nodes};
 use crate::run::Direction;
 
 /// All checks, in the order in which a person reads them.
@@ -86,25 +86,16 @@ fn members(subject: &Subject) -> Check {
 
 fn versions(subject: &Subject) -> Check {
     let code = "one-version";
-    let mut by_version: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (name, node) in subject.seen() {
-        by_version.entry(node.version.to_string()).or_default().push(name);
-    }
-    let listed: Vec<String> =
-        by_version.iter().map(|(version, nodes)| format!("{version} on {}", nodes.join(", "))).collect();
+    let by_version = nodes_by(subject.nodes, |node| node.version.to_string());
+    let listed = on_nodes(&by_version);
     let to_go = by_version.keys().filter(|version| **version != subject.target.version.to_string()).count();
     match (by_version.len(), to_go) {
-        (0 | 1, _) => Check::pass(code, format!("{}.", listed.join("; "))),
+        (0 | 1, _) => Check::pass(code, format!("{listed}.")),
         (_, 1) => Check::warn(
             code,
-            format!(
-                "A half-done upgrade is continued: {}. Schema changes are refused until it is finished.",
-                listed.join("; ")
-            ),
+            format!("A half-done upgrade is continued: {listed}. Schema changes are refused until it is finished."),
         ),
-        _ => {
-            Check::fail(code, format!("The nodes run more than one version besides the target: {}.", listed.join("; ")))
-        }
+        _ => Check::fail(code, format!("The nodes run more than one version besides the target: {listed}.")),
     }
 }
 
@@ -146,27 +137,22 @@ fn target(subject: &Subject) -> Check {
 
 fn provider(subject: &Subject) -> Check {
     let code = "provider";
-    let mut by_version: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (name, node) in subject.seen() {
-        by_version.entry(node.provider_version.clone()).or_default().push(name);
-    }
-    let listed: Vec<String> =
-        by_version.iter().map(|(version, nodes)| format!("{version} on {}", nodes.join(", "))).collect();
+    let by_version = nodes_by(subject.nodes, |node| node.provider_version.clone());
+    let listed = on_nodes(&by_version);
     let protocol = subject.seen().filter_map(|(_, node)| node.group_protocol).min();
     let says = protocol.map_or(String::new(), |protocol| format!(" The group speaks protocol {protocol}."));
     if subject.direction == Direction::Back {
-        return provider_back(subject, protocol, &listed.join("; "));
+        return provider_back(subject, protocol, &listed);
     }
     if by_version.len() > 1 {
         return Check::warn(
             code,
             format!(
-                "The nodes run different providers: {}.{says} Once every node runs the later one the group may move to a protocol that the earlier one cannot speak.",
-                listed.join("; ")
+                "The nodes run different providers: {listed}.{says} Once every node runs the later one the group may move to a protocol that the earlier one cannot speak."
             ),
         );
     }
-    Check::pass(code, format!("Provider {}.{says}", listed.join("; ")))
+    Check::pass(code, format!("Provider {listed}.{says}"))
 }
 
 /// Whether the provider that a rollback brings back could still join.
@@ -299,10 +285,7 @@ fn transfer(subject: &Subject) -> Check {
     let mut shortest: Option<f64> = None;
     for name in subject.pending {
         let (forecast, seconds) = forecast(subject.nodes, name, away);
-        shortest = match (shortest, seconds) {
-            (Some(a), Some(b)) => Some(a.min(b)),
-            (a, b) => a.or(b),
-        };
+        shortest = shortest.into_iter().chain(seconds).reduce(f64::min);
         match forecast {
             TransferForecast::Incremental => {}
             TransferForecast::Full => full.push(name.as_str()),

@@ -34,7 +34,7 @@ enum When {
 
 /// One bug that a rolling upgrade can meet.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct KnownBug {
     /// Its number in [`BUGS`](crate::ddl::knowledge::BUGS), which knows the versions.
     id: &'static str,
     who: Who,
@@ -46,38 +46,38 @@ struct Known {
 
 /// What they do to an upgrade.
 #[rustfmt::skip]
-const SERVERS: &[Known] = &[
-    Known {
+const SERVERS: &[KnownBug] = &[
+    KnownBug {
         id: "MDEV-35526", who: Who::After, when: When::StateTransferBy("mariabackup"),
         refuse: false,
         what: "the mariabackup state transfer crashes the joining node, so every node must come back incrementally",
     },
-    Known {
+    KnownBug {
         id: "MDEV-21002", who: Who::Either, when: When::Always, refuse: false,
         what: "a node can bounce between Synced and Joining after it came back",
     },
-    Known {
+    KnownBug {
         id: "MDEV-24956", who: Who::After, when: When::Always, refuse: true,
         what: "ALTER TABLE that arrives by asynchronous replication is not passed on to the other nodes",
     },
-    Known {
+    KnownBug {
         id: "MDEV-38579", who: Who::After, when: When::Always, refuse: false,
         what: "an incremental transfer can end with a wrong position, and the node then needs a full one",
     },
-    Known {
+    KnownBug {
         id: "MDEV-29293", who: Who::Either, when: When::Always,
         refuse: false,
         what: "a node can hang for good in commit order when a connection is killed while it commits",
     },
-    Known {
+    KnownBug {
         id: "MDEV-32115", who: Who::Either, when: When::StateTransferBy("rsync"), refuse: false,
         what: "a full state transfer by rsync can corrupt tables with FULLTEXT indexes, so every node must come back incrementally",
     },
-    Known {
+    KnownBug {
         id: "MDEV-29375", who: Who::After, when: When::FromGalera3, refuse: true,
         what: "nodes crash while Galera 3 and Galera 4 stand side by side",
     },
-    Known {
+    KnownBug {
         id: "MDEV-38843", who: Who::Before, when: When::Always, refuse: false,
         what: "a node on which a write set fails can stay in the cluster and lock it up; this upgrade fixes it",
     },
@@ -108,8 +108,8 @@ pub(super) fn hazards(
     provider: Option<ProviderVersion>,
     sst_method: &str,
 ) -> Vec<Hazard> {
-    let broken = |known: &Known, version: ServerVersion| bug_of(known.id).is_some_and(|bug| bug.is_in(version));
-    let affected = |known: &Known| -> Vec<ServerVersion> {
+    let broken = |known: &KnownBug, version: ServerVersion| bug_of(known.id).is_some_and(|bug| bug.is_in(version));
+    let affected = |known: &KnownBug| -> Vec<ServerVersion> {
         let sides = match known.who {
             Who::Before => vec![from],
             Who::After => vec![to],
@@ -144,7 +144,7 @@ pub(super) fn hazards(
     found
 }
 
-fn remedy(known: &Known) -> String {
+fn remedy(known: &KnownBug) -> String {
     match bug_of(known.id).map(|bug| bug.fixed_in) {
         None | Some([]) => "no release without it is known".to_owned(),
         Some(fixed) => format!("fixed in {}", list(fixed)),

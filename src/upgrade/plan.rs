@@ -90,10 +90,14 @@ impl UpgradePlan {
         planned.is_some_and(|planned| planned.out_of_service.iter().any(|label| label == balancer))
     }
 
+    /// Whether `--accept` overrules a check.
+    pub(super) fn overrules(&self, check: &Check) -> bool {
+        check.acceptable && self.accepted.contains(&check.code)
+    }
+
     /// The worst finding that was not accepted.
     pub fn verdict(&self) -> Verdict {
-        let accepted = |check: &Check| check.acceptable && self.accepted.contains(&check.code);
-        let open = || self.checks.iter().filter(|check| !accepted(check));
+        let open = || self.checks.iter().filter(|check| !self.overrules(check));
         // A refusal says more than a gap: it holds whatever the gap hides.
         if open().any(|check| check.verdict == Verdict::Failed) {
             return Verdict::Failed;
@@ -103,9 +107,7 @@ impl UpgradePlan {
 
     /// The checks that stand in the way.
     pub(crate) fn obstacles(&self) -> impl Iterator<Item = &Check> {
-        self.checks.iter().filter(|check| {
-            check.verdict >= Verdict::Failed && !(check.acceptable && self.accepted.contains(&check.code))
-        })
+        self.checks.iter().filter(|check| check.verdict >= Verdict::Failed && !self.overrules(check))
     }
 }
 

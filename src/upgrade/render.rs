@@ -19,25 +19,20 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
     }
     let _ = writeln!(text, "\nChecks");
     for check in &plan.checks {
-        let accepted = check.acceptable && plan.accepted.contains(&check.code);
         let mark = match check.verdict {
             Verdict::Passed | Verdict::Limited => "ok      ",
             Verdict::Warned => "warning ",
-            Verdict::Failed | Verdict::Unseen if accepted => "accepted",
+            Verdict::Failed | Verdict::Unseen if plan.overrules(check) => "accepted",
             Verdict::Failed => "REFUSED ",
             Verdict::Unseen => "UNKNOWN ",
         };
         let _ = writeln!(text, "  {mark} {}: {}", check.code, check.text);
     }
     let _ = writeln!(text, "\nWay back: {}", plan.way_back);
-    let acceptable: Vec<&str> =
-        plan.obstacles().filter(|check| check.acceptable).map(|check| check.code.as_str()).collect();
-    if !acceptable.is_empty() {
-        let _ = writeln!(
-            text,
-            "Can be overruled: {}",
-            acceptable.iter().map(|code| format!("--accept {code}")).collect::<Vec<_>>().join(" ")
-        );
+    let acceptable = plan.obstacles().filter(|check| check.acceptable);
+    let options: Vec<String> = acceptable.map(|check| format!("--accept {}", check.code)).collect();
+    if !options.is_empty() {
+        let _ = writeln!(text, "Can be overruled: {}", options.join(" "));
     }
     let verdict = match plan.verdict() {
         Verdict::Passed | Verdict::Limited | Verdict::Warned if plan.is_done() => {

@@ -8,7 +8,7 @@ use crate::plan::facts::NodeFacts;
 
 /// A setting of a node that is not what it was before the upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Agreement {
+pub(crate) struct SettingChange {
     /// The variable, or `wsrep_provider_options: name`.
     pub name: String,
     /// Before the node was stopped; `None` when it did not exist.
@@ -77,7 +77,7 @@ impl OwnSettings {
     }
 
     /// What differs now. Variables that only one of the versions knows are reported as well, with the other side empty.
-    pub(crate) fn changes(&self, now: &Self) -> Vec<Agreement> {
+    pub(crate) fn changes(&self, now: &Self) -> Vec<SettingChange> {
         let watched = |it: &Self| -> BTreeMap<String, String> {
             let variables = it.variables.iter().filter(|(name, _)| is_watched(name));
             let options = PROVIDER.iter().filter_map(|name| {
@@ -92,7 +92,7 @@ impl OwnSettings {
         names.dedup();
         let differ = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
         differ
-            .map(|name| Agreement {
+            .map(|name| SettingChange {
                 name: name.clone(),
                 before: before.get(name).cloned(),
                 after: after.get(name).cloned(),

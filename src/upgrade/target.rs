@@ -16,7 +16,7 @@ pub struct Target {
     /// What `{version}` stands for in the commands, exactly as it was given or offered.
     pub text: String,
     /// The three numbers in it.
-    #[serde(with = "as_text")]
+    #[serde(with = "crate::plan::facts::version_text")]
     pub version: ServerVersion,
     /// What the package's version has after the three numbers and was asked for: the release of an enterprise server
     /// (`2`), the revision of a package (`0+deb12u1`, `1.el9`). `None` where the three numbers are all that is wanted.
@@ -125,21 +125,6 @@ impl fmt::Display for Target {
             None => write!(f, "{}", self.version),
             Some(_) => write!(f, "{}", self.text),
         }
-    }
-}
-
-/// A server's version as text in JSON.
-pub(super) mod as_text {
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    use crate::sql::ServerVersion;
-
-    pub(in crate::upgrade) fn serialize<S: Serializer>(version: &ServerVersion, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(version)
-    }
-
-    pub(in crate::upgrade) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ServerVersion, D::Error> {
-        String::deserialize(from)?.parse().map_err(D::Error::custom)
     }
 }
 

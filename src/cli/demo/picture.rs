@@ -26,9 +26,9 @@ impl Phase {
     }
 }
 
-/// A stretch of time in which a node is out of the ordinary. Times count from the scene's start.
+/// A stretch of time in which a node is out of the ordinary. Times count from the chart's start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct PhaseSpan {
     pub(super) phase: Phase,
     pub(super) from: Duration,
     pub(super) to: Duration,
@@ -36,10 +36,10 @@ pub(super) struct Span {
 
 /// One drawing: a stretch of time in which one thing was done.
 #[derive(Clone, Debug)]
-pub(super) struct Scene {
+pub(super) struct Chart {
     pub(super) title: String,
     /// Each node's name and what it went through; it was in service otherwise.
-    pub(super) nodes: Vec<(String, Vec<Span>)>,
+    pub(super) nodes: Vec<(String, Vec<PhaseSpan>)>,
     pub(super) writes_per_100ms: Vec<u32>,
 }
 
@@ -59,22 +59,22 @@ const ROWS: usize = 2;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const ASCII_BARS: [char; 9] = [' ', '.', '.', ':', ':', '+', '+', '#', '#'];
 
-/// Draws scenes one below the other, all on the same scale of time and of writes.
-pub(super) fn draw(scenes: &[Scene], pen: Pen) -> String {
+/// Draws charts one below the other, all on the same scale of time and of writes.
+pub(super) fn draw(charts: &[Chart], pen: Pen) -> String {
     let columns = usize::from(pen.style.width).saturating_sub(MARGIN + 1).clamp(20, 150);
-    let longest = scenes.iter().map(|scene| scene.writes_per_100ms.len()).max().unwrap_or(0).max(1);
+    let longest = charts.iter().map(|chart| chart.writes_per_100ms.len()).max().unwrap_or(0).max(1);
     let bins_per_column = longest.div_ceil(columns);
     // The tallest bar is a good 100 ms, not the best: one burst after a stall would make all the others small.
-    let mut all: Vec<u32> = scenes.iter().flat_map(|scene| scene.writes_per_100ms.iter().copied()).collect();
+    let mut all: Vec<u32> = charts.iter().flat_map(|chart| chart.writes_per_100ms.iter().copied()).collect();
     all.sort_unstable();
     let tall = all.get(all.len() * 9 / 10).copied().unwrap_or(0).max(1);
 
     let mut text = legend(pen, bins_per_column);
-    for scene in scenes {
+    for chart in charts {
         text.push('\n');
-        text.push_str(&pen.style.bold(&scene.title));
+        text.push_str(&pen.style.bold(&chart.title));
         text.push('\n');
-        draw_scene(scene, pen, bins_per_column, tall, &mut text);
+        draw_chart(chart, pen, bins_per_column, tall, &mut text);
     }
     text
 }
@@ -93,11 +93,11 @@ fn legend(pen: Pen, bins_per_column: usize) -> String {
     )
 }
 
-fn draw_scene(scene: &Scene, pen: Pen, bins_per_column: usize, tall: u32, text: &mut String) {
-    let columns = scene.writes_per_100ms.len().div_ceil(bins_per_column);
+fn draw_chart(chart: &Chart, pen: Pen, bins_per_column: usize, tall: u32, text: &mut String) {
+    let columns = chart.writes_per_100ms.len().div_ceil(bins_per_column);
     let column = BIN * u32::try_from(bins_per_column).unwrap_or(u32::MAX);
     let edge = |index: usize| column * u32::try_from(index).unwrap_or(u32::MAX);
-    for (name, spans) in &scene.nodes {
+    for (name, spans) in &chart.nodes {
         let phases: Vec<Option<Phase>> =
             (0..columns).map(|index| phase_in(spans, edge(index), edge(index + 1))).collect();
         text.push_str(&format!("{name:<MARGIN$.MARGIN$}"));
@@ -107,7 +107,7 @@ fn draw_scene(scene: &Scene, pen: Pen, bins_per_column: usize, tall: u32, text: 
         text.push('\n');
     }
     let poorest: Vec<u32> =
-        scene.writes_per_100ms.chunks(bins_per_column).map(|bins| bins.iter().copied().min().unwrap_or(0)).collect();
+        chart.writes_per_100ms.chunks(bins_per_column).map(|bins| bins.iter().copied().min().unwrap_or(0)).collect();
     for row in (0..ROWS).rev() {
         let label = if row == ROWS - 1 { "writes" } else { "" };
         text.push_str(&format!("{label:<MARGIN$}"));
@@ -128,8 +128,8 @@ fn draw_scene(scene: &Scene, pen: Pen, bins_per_column: usize, tall: u32, text: 
 }
 
 /// What a column shows: in service only if the node was so all through it, or else what it was at for longest.
-fn phase_in(spans: &[Span], from: Duration, to: Duration) -> Option<Phase> {
-    let overlap = |span: &Span| span.to.min(to).saturating_sub(span.from.max(from));
+fn phase_in(spans: &[PhaseSpan], from: Duration, to: Duration) -> Option<Phase> {
+    let overlap = |span: &PhaseSpan| span.to.min(to).saturating_sub(span.from.max(from));
     spans
         .iter()
         .map(|span| (overlap(span), span.phase))
@@ -194,8 +194,8 @@ impl Pen {
 mod tests {
     use super::*;
 
-    fn span(phase: Phase, from: u64, to: u64) -> Span {
-        Span { phase, from: Duration::from_millis(from), to: Duration::from_millis(to) }
+    fn span(phase: Phase, from: u64, to: u64) -> PhaseSpan {
+        PhaseSpan { phase, from: Duration::from_millis(from), to: Duration::from_millis(to) }
     }
 
     #[test]
@@ -203,8 +203,8 @@ mod tests {
         let mut stalled = vec![16; 10];
         stalled.extend([0; 20]);
         stalled.extend([40, 16, 16, 16, 16, 16, 16, 16, 16, 16]);
-        let scenes = [
-            Scene {
+        let charts = [
+            Chart {
                 title: "rolled".into(),
                 nodes: vec![
                     (
@@ -219,13 +219,13 @@ mod tests {
                 ],
                 writes_per_100ms: vec![16; 40],
             },
-            Scene {
+            Chart {
                 title: "at once".into(),
                 nodes: vec![("n1".into(), vec![span(Phase::Ddl, 1_000, 3_000)]), ("n2".into(), vec![])],
                 writes_per_100ms: stalled,
             },
         ];
-        let drawn = draw(&scenes, Pen { style: Style::plain(60), unicode: true });
+        let drawn = draw(&charts, Pen { style: Style::plain(60), unicode: true });
         insta::assert_snapshot!(drawn, @r"
         ── in service   ░░ draining   ██ DDL   ▒▒ catching up
         writes: acknowledged in 100 ms, all clients together; each column shows the slowest 100 ms of its 0.1 s. × none at all
@@ -244,7 +244,7 @@ mod tests {
                 ██████████××××××××××××××××××××██████████
                 0 s       1 s       2 s       3 s
         ");
-        let plain = draw(&scenes, Pen { style: Style::plain(30), unicode: false });
+        let plain = draw(&charts, Pen { style: Style::plain(30), unicode: false });
         assert!(plain.is_ascii(), "{plain}");
         assert!(plain.lines().skip(3).all(|line| line.len() <= 30), "{plain}");
     }

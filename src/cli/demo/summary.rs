@@ -32,7 +32,7 @@ impl How {
 
 /// One line of the table.
 #[derive(Clone, Debug)]
-pub(super) struct Line {
+pub(super) struct SummaryRow {
     pub(super) what: String,
     pub(super) how: How,
     pub(super) why: String,
@@ -46,11 +46,11 @@ pub(super) struct Line {
 #[derive(Clone, Debug)]
 pub(super) struct Summary {
     /// No schema change.
-    pub(super) idle: Line,
+    pub(super) idle: SummaryRow,
     /// The statements of the file, as they were applied.
-    pub(super) applied: Vec<Line>,
+    pub(super) applied: Vec<SummaryRow>,
     /// The rebuild once more, the plain way.
-    pub(super) plain: Line,
+    pub(super) plain: SummaryRow,
     /// For each roll: its wall time, and the nodes' DDL time with the drains and settles that were configured.
     pub(super) rolls: Vec<(Duration, Duration)>,
     /// Acknowledged writes of the clients' ledger, all of them looked for on every node.
@@ -107,20 +107,20 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
     let during = worst.map_or("", |line| &line.during);
     let worst = worst.map(|line| line.figures.longest_write_gap).unwrap_or_default();
     let times = worst.as_secs_f64() / idle.as_secs_f64().max(1e-6);
-    let mut say = |good: bool, sentence: String| {
+    let mut add = |good: bool, sentence: String| {
         let mark = if good { style.good("ok") } else { style.bad("!!") };
         text += &format!("{mark}  {sentence}\n");
     };
-    say(
+    add(
         failures == 0,
         format!("{failures} of the clients' {} statements failed during the rolls.", thousands(statements)),
     );
     if all > failures {
-        // Any TOI statement does this to transactions that are at work on its table (measured on 10.11.19).
+        // Any TOI statement does this to transactions that use its table (measured on 10.11.19).
         let ended = all - failures;
-        say(true, format!("TOI aborted {ended} that used the table at that moment. Applications must retry them."));
+        add(true, format!("TOI aborted {ended} that used the table at that moment. Applications must retry them."));
     }
-    say(
+    add(
         times <= GAP_LIMIT,
         format!(
             "During the rolls the longest time without a write of any client was {}, while {during}: {times:.1} times \
@@ -131,7 +131,7 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
     );
     for (wall, parts) in &summary.rolls {
         let ratio = wall.as_secs_f64() / parts.as_secs_f64().max(1e-6);
-        say(
+        add(
             ratio <= WALL_LIMIT,
             format!(
                 "A roll took {:.1} s: {ratio:.2} times its nodes' DDL, drains and settles, {:.1} s (at most {WALL_LIMIT}).",
@@ -140,7 +140,7 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
             ),
         );
     }
-    say(
+    add(
         summary.lost == 0,
         format!(
             "{} acknowledged transactions were checked on every node; {} are missing or duplicated.",
@@ -149,10 +149,10 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
         ),
     );
     if summary.left.is_empty() {
-        say(true, "All nodes are Synced, in rotation and not desynced, and hold the same schema.".into());
+        add(true, "All nodes are Synced, in rotation and not desynced, and hold the same schema.".into());
     }
     for left in &summary.left {
-        say(false, left.clone());
+        add(false, left.clone());
     }
     text
 }
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(milliseconds(Duration::from_millis(12_550)), "12,550 ms");
     }
 
-    fn line(what: &str, gap: u64, failures: usize) -> Line {
+    fn line(what: &str, gap: u64, failures: usize) -> SummaryRow {
         let mut figures = Figures {
             statements: 1_000,
             longest_write_gap: Duration::from_millis(gap),
@@ -187,7 +187,7 @@ mod tests {
             figures.failed.insert("connection lost".into(), failures);
         }
         let (how, why) = (How::Applied(Method::Rsu), "rebuild".into());
-        Line { what: what.into(), how, why, wall: Duration::from_secs(10), figures, during: String::new() }
+        SummaryRow { what: what.into(), how, why, wall: Duration::from_secs(10), figures, during: String::new() }
     }
 
     #[test]

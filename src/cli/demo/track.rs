@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::picture::{Phase, Span};
+use super::picture::{Phase, PhaseSpan};
 use crate::event::{Event, EventSink, Stamped};
 use crate::plan::{Method, Plan};
 use crate::sandbox::workload::Window;
@@ -16,7 +16,7 @@ struct Cycle {
     statement: usize,
     from: Duration,
     to: Duration,
-    spans: Vec<Span>,
+    spans: Vec<PhaseSpan>,
     /// Times of parts in seconds.
     drain: f64,
     ddl: f64,
@@ -30,7 +30,7 @@ pub(super) struct Lap {
     /// From the first action to the last.
     pub(super) window: Window,
     /// What each node went through.
-    pub(super) nodes: Vec<(String, Vec<Span>)>,
+    pub(super) nodes: Vec<(String, Vec<PhaseSpan>)>,
     /// The nodes' own DDL time, summed, in seconds.
     pub(super) ddl: f64,
     /// Drains and settles within the window, summed, in seconds.
@@ -104,7 +104,7 @@ impl<'a, S> Track<'a, S> {
     fn enter(&mut self, node: &str, phase: Phase) {
         let now = (self.now)();
         if let Some((cycle, current, since)) = self.open.get_mut(node) {
-            cycle.spans.push(Span { phase: *current, from: *since, to: now });
+            cycle.spans.push(PhaseSpan { phase: *current, from: *since, to: now });
             (*current, *since) = (phase, now);
         } else {
             let cycle = Cycle { node: node.into(), from: now, ..Cycle::default() };
@@ -135,7 +135,7 @@ impl<S: EventSink> EventSink for Track<'_, S> {
             Event::Admitted { node, .. } => {
                 if let Some((mut cycle, phase, since)) = self.open.remove(node) {
                     cycle.to = (self.now)();
-                    cycle.spans.push(Span { phase, from: since, to: cycle.to });
+                    cycle.spans.push(PhaseSpan { phase, from: since, to: cycle.to });
                     self.done.push(cycle);
                 }
             }

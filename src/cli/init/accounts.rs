@@ -5,12 +5,12 @@ use std::path::Path;
 
 use secrecy::{ExposeSecret, SecretString};
 
-use crate::cli::consent::{Consent, Question};
+use crate::cli::consent::Consent;
 use crate::cli::output::{self, Readers};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::login_in;
 use crate::failure::Failure;
-use crate::plan::accounts::{Duty, Servers, account, create_user};
+use crate::plan::accounts::{AccountKind, Servers, account, create_user};
 use crate::plan::facts::{NodeObservation, seen_nodes};
 
 /// ER_CANNOT_USER: the account exists.
@@ -37,17 +37,11 @@ impl Logins<'_> {
         servers: Servers,
         consent: Consent,
     ) -> Result<Vec<(String, String)>, Failure> {
-        let duties = [(Duty::Look, "defaults_file"), (Duty::Change, "change_defaults_file")];
+        let duties = [(AccountKind::Look, "defaults_file"), (AccountKind::Change, "change_defaults_file")];
         let grants: Vec<String> = duties.map(|(duty, _)| duty.grant(&account(duty.user(), self.host), servers)).into();
         let cluster = connector.cluster_name().await;
-        consent.get(&Question {
-            page: &|_| format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  ")),
-            cluster: &cluster,
-            destroys: Vec::new(),
-            accepted: false,
-            words: "Create them",
-            option: "--yes",
-        })?;
+        let page = format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  "));
+        consent.get_for(&page, &cluster, "Create them")?;
         let mut serving = seen_nodes(seen).filter(|(_, facts)| facts.ready && facts.cluster_status == "Primary");
         let Some((node, _)) = serving.next() else {
             return Err(
@@ -66,7 +60,7 @@ impl Logins<'_> {
         Ok(keys)
     }
 
-    async fn one(&self, session: &mut Session, duty: Duty, servers: Servers) -> Result<String, Failure> {
+    async fn one(&self, session: &mut Session, duty: AccountKind, servers: Servers) -> Result<String, Failure> {
         let name = format!("{}.cnf", duty.user().replace('_', "-"));
         let path = self.folder.join(&name);
         let account = account(duty.user(), self.host);

@@ -35,24 +35,18 @@ pub(super) struct Input {
 }
 
 impl Input {
+    fn new(name: String, key: String, path: Option<PathBuf>) -> Self {
+        Self { name, key, path, checked: true, named: true, more: 0, for_tests: false, may_have_run: false }
+    }
+
     fn file(path: &Path, base: &Path) -> Self {
         let path = path.strip_prefix("./").unwrap_or(path);
-        Self {
-            name: slashed(path),
-            key: key(path, base),
-            path: Some(path.to_owned()),
-            checked: true,
-            named: true,
-            more: 0,
-            for_tests: false,
-            may_have_run: false,
-        }
+        Self::new(slashed(path), key(path, base), Some(path.to_owned()))
     }
 
     fn stdin(name: Option<&str>, base: &Path) -> Self {
         let key = name.map_or_else(|| "-".to_owned(), |name| key(Path::new(name), base));
-        let name = name.unwrap_or("-").to_owned();
-        Self { name, key, path: None, checked: true, named: true, more: 0, for_tests: false, may_have_run: false }
+        Self::new(name.unwrap_or("-").to_owned(), key, None)
     }
 
     /// The folder without links, and the file's own name in it, as git has it.

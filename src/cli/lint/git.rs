@@ -1,6 +1,7 @@
 //! What git says changed.
 
 use std::collections::HashSet;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -51,13 +52,6 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
         .hint("In a shallow clone the revision may be missing; fetch it first."))
 }
 
-#[cfg(unix)]
 fn path(name: &[u8]) -> PathBuf {
-    use std::os::unix::ffi::OsStrExt;
     Path::new(std::ffi::OsStr::from_bytes(name)).to_owned()
-}
-
-#[cfg(not(unix))]
-fn path(name: &[u8]) -> PathBuf {
-    Path::new(&*String::from_utf8_lossy(name)).to_owned()
 }

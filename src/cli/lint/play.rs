@@ -15,7 +15,7 @@ pub(super) const TESTS: &str = "tests";
 
 /// What came of all files.
 #[derive(Debug, Default)]
-pub(super) struct Played {
+pub(super) struct LintRun {
     /// In the order in which they run.
     pub(super) linted: Vec<LintedFile>,
     /// How many files are for which other database system, and for tests.
@@ -27,7 +27,7 @@ pub(super) struct Played {
 }
 
 /// What came of one file.
-enum Outcome {
+enum FileOutcome {
     Linted(LintedFile, Fix),
     /// It is there for the tables that it leaves.
     Past,
@@ -58,7 +58,7 @@ impl File {
 }
 
 /// A file in its place.
-struct Job {
+struct FileJob {
     file: File,
     newest: bool,
     relay: usize,
@@ -67,7 +67,7 @@ struct Job {
 
 /// How the files are looked at.
 #[derive(Clone, Copy)]
-pub(super) struct Manner<'m> {
+pub(super) struct LintOptions<'m> {
     pub(super) context: &'m Context,
     pub(super) settings: &'m Settings,
     /// The certain rewrites are written into the files.
@@ -77,35 +77,35 @@ pub(super) struct Manner<'m> {
 }
 
 /// Looks at the files to check, each on the tables that the ones before it leave.
-pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played, Failure> {
-    let mut played = Played::default();
-    leave_out(&mut inputs, manner.settings, &mut played.left_out);
+pub(super) fn play(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<LintRun, Failure> {
+    let mut played = LintRun::default();
+    leave_out(&mut inputs, options.settings, &mut played.left_out);
     let (histories, inputs) = until_checked(inputs);
     let files = in_parallel(inputs, File::read)?.into_iter().collect::<Result<Vec<_>, _>>()?;
     let shown: Vec<Shown<'_>> = files.iter().map(|file| Shown { path: &file.input.key, signs: file.signs }).collect();
     let systems = migration::systems(&shown, &histories);
     let mut files: Vec<Option<File>> = files.into_iter().map(Some).collect();
     let mut relays: Vec<Relay> = Vec::new();
-    let mut jobs: Vec<Job> = Vec::new();
+    let mut jobs: Vec<FileJob> = Vec::new();
     for steps in &histories {
         let mut place = 0;
         for step in steps {
             let Some(file) = files[step.file].take() else { continue };
-            let open = file.input.path.is_some() && manner.settings.decides(&file.input.key).is_none();
+            let open = file.input.path.is_some() && options.settings.decides(&file.input.key).is_none();
             if let Some(system) = systems[step.file].filter(|_| open) {
                 *played.left_out.entry(system).or_default() += usize::from(file.input.checked);
                 continue;
             }
-            let newest = step.newest || manner.changed && file.input.checked;
-            jobs.push(Job { file, newest, relay: relays.len(), place });
+            let newest = step.newest || options.changed && file.input.checked;
+            jobs.push(FileJob { file, newest, relay: relays.len(), place });
             place += 1;
         }
-        relays.push(Relay::new(History::new(manner.context)));
+        relays.push(Relay::new(History::new(options.context)));
     }
     played.left_out.retain(|_, files| *files > 0);
-    for (relay, outcome) in in_parallel(jobs, |job| (job.relay, one(job, &relays, manner)))? {
+    for (relay, outcome) in in_parallel(jobs, |job| (job.relay, one(job, &relays, options)))? {
         match outcome? {
-            Outcome::Linted(mut file, fix) => {
+            FileOutcome::Linted(mut file, fix) => {
                 let (_, history) = relays[relay].state.get_mut().unwrap_or_else(PoisonError::into_inner);
                 file.findings.retain(|finding| !history.has_fixed(finding));
                 match fix {
@@ -115,7 +115,7 @@ pub(super) fn play(mut inputs: Vec<Input>, manner: Manner<'_>) -> Result<Played,
                 }
                 played.linted.push(file);
             }
-            Outcome::Past => {}
+            FileOutcome::Past => {}
         }
     }
     Ok(played)
@@ -194,13 +194,13 @@ fn in_parallel<J: Send, R: Send>(jobs: Vec<J>, work: impl Fn(J) -> R + Sync) -> 
     Ok(all.into_iter().map(|(_, result)| result).collect())
 }
 
-fn one(job: Job, relays: &[Relay], manner: Manner<'_>) -> Result<Outcome, Failure> {
-    let Manner { context, settings, fixing, .. } = manner;
+fn one(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileOutcome, Failure> {
+    let LintOptions { context, settings, fixing, .. } = options;
     let File { input, mut text, exact, .. } = job.file;
     let mut turn = Turn { relay: &relays[job.relay], place: job.place, over: false };
     if !input.checked {
         pass(&input.key, &text, context, &mut |follow| turn.take(|history| follow(history)));
-        return Ok(Outcome::Past);
+        return Ok(FileOutcome::Past);
     }
     let mut findings = Vec::new();
     let mut fix = Fix::None;
@@ -231,7 +231,7 @@ fn one(job: Job, relays: &[Relay], manner: Manner<'_>) -> Result<Outcome, Failur
     for finding in findings.iter_mut().filter(|_| input.more > 0) {
         finding.message = format!("{} Others in its folder that were not read: {}.", finding.message, input.more);
     }
-    Ok(Outcome::Linted(LintedFile { path: input.name, key: input.key, text, findings }, fix))
+    Ok(FileOutcome::Linted(LintedFile { path: input.name, key: input.key, text, findings }, fix))
 }
 
 /// The tables of a history, and whose turn it is to change them.

@@ -40,18 +40,18 @@ enum Into {
     Operand,
 }
 
+const fn optional(name: &'static str, description: &'static str, into: Into) -> Argument {
+    Argument { name, description, into, required: false }
+}
+
 const SQL: Argument = Argument {
     name: "sql",
     description: "The migration as it is written: one or more SQL statements, comments and framework marks included.",
     into: Into::Stdin,
     required: true,
 };
-const DATABASE: Argument = Argument {
-    name: "database",
-    description: "The default database for names that stand without one.",
-    into: Into::Option("database"),
-    required: false,
-};
+const DATABASE: Argument =
+    optional("database", "The default database for names that stand without one.", Into::Option("database"));
 const SERVER_VERSION: &str = "The version of the servers, such as 10.11.19.";
 
 /// All tools.
@@ -63,18 +63,12 @@ pub(super) const TOOLS: &[Tool] = &[
         omits: &[],
         arguments: &[
             SQL,
-            Argument {
-                name: "server_version",
-                description: SERVER_VERSION,
-                into: Into::Option("server-version"),
-                required: false,
-            },
-            Argument {
-                name: "filename",
-                description: "The migration's file name, by which its framework is recognised.",
-                into: Into::Option("stdin-filename"),
-                required: false,
-            },
+            optional("server_version", SERVER_VERSION, Into::Option("server-version")),
+            optional(
+                "filename",
+                "The migration's file name, by which its framework is recognised.",
+                Into::Option("stdin-filename"),
+            ),
         ],
     },
     Tool {
@@ -87,12 +81,11 @@ pub(super) const TOOLS: &[Tool] = &[
         arguments: &[
             SQL,
             DATABASE,
-            Argument {
-                name: "server_version",
-                description: "Plan for servers of this version without any cluster, such as 10.11.19.",
-                into: Into::Option("server-version"),
-                required: false,
-            },
+            optional(
+                "server_version",
+                "Plan for servers of this version without any cluster, such as 10.11.19.",
+                Into::Option("server-version"),
+            ),
         ],
     },
     Tool {
@@ -108,24 +101,9 @@ pub(super) const TOOLS: &[Tool] = &[
         command: &["verify", "--format=json"],
         omits: &[],
         arguments: &[
-            Argument {
-                name: "database",
-                description: "Only these databases.",
-                into: Into::Options("database"),
-                required: false,
-            },
-            Argument {
-                name: "table",
-                description: "Only these tables, as DB.NAME.",
-                into: Into::Options("table"),
-                required: false,
-            },
-            Argument {
-                name: "users",
-                description: "Users, roles and their grants too.",
-                into: Into::Flag("users"),
-                required: false,
-            },
+            optional("database", "Only these databases.", Into::Options("database")),
+            optional("table", "Only these tables, as DB.NAME.", Into::Options("table")),
+            optional("users", "Users, roles and their grants too.", Into::Flag("users")),
         ],
     },
     Tool {

@@ -2,8 +2,8 @@
 //! the tool gets the answer when all nodes have it. `docs/migrate.md` has the whole order.
 
 mod client;
-mod owed;
 mod refusal;
+mod repeats;
 mod standing;
 
 use std::time::Duration;
@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 pub(super) use client::{ClientSession, Sender, ToolRequest};
-use owed::{Deed, Owed};
-use refusal::{Ask, NOT_ALLOWED, No};
+use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
+use repeats::{CompletedChange, Repeats};
 use standing::stands;
 
 use super::apply::apply_for;
 use super::journal_writer::JournalWriter;
 use super::look::provider;
 use super::notify::{News, message, send};
-use super::planner::{self, CHECK_TIMEOUT};
+use super::planner::{self, Request};
 use super::reporter::report_without_run;
 use super::{Signals, Way};
 use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
@@ -30,7 +30,7 @@ use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Lane, Reply};
 use crate::event::{Event, EventSink, Stamped};
 use crate::failure::{ExitCode, Failure};
-use crate::migration::{Direction, Text};
+use crate::migration::Text;
 use crate::plan::{DATA_LOSS, Grant, Method, Override, Plan, When};
 use crate::report::track::Board;
 use crate::run::{Outcome, RunKind, RunState};
@@ -83,7 +83,7 @@ pub struct Migration<'a> {
     writer: Option<JournalWriter>,
     /// The same run, for the messages of its beginning and its end.
     board: Board,
-    owed: Owed,
+    repeats: Repeats,
     /// How many statements were completed, and how many when rows were last noted.
     done: usize,
     noted: (usize, usize),
@@ -169,7 +169,7 @@ impl<'a> Migration<'a> {
                 () = signals.next() => return Err(Failure::refused("Stopped while waiting. Nothing was changed.")),
             }
         };
-        let (owed, anew) = owed(connector, settings, title, writer.run()).await?;
+        let (repeats, anew) = earlier_changes(connector, settings, title, writer.run()).await?;
         let board = Board {
             run: writer.run().to_owned(),
             command: RunKind::Migrate.to_string(),
@@ -178,7 +178,7 @@ impl<'a> Migration<'a> {
         };
         send(&settings.notify, &message(News::Started, &board, title));
         let mut migration =
-            Self { writer: Some(writer), board, owed, anew, ..Self::service(connector, settings, terms) };
+            Self { writer: Some(writer), board, repeats, anew, ..Self::service(connector, settings, terms) };
         if anew {
             migration.write_note().await;
         }
@@ -193,7 +193,7 @@ impl<'a> Migration<'a> {
             terms,
             writer: None,
             board: Board::default(),
-            owed: Owed::default(),
+            repeats: Repeats::default(),
             done: 0,
             noted: (0, 0),
             anew: false,
@@ -227,7 +227,7 @@ impl<'a> Migration<'a> {
 
     /// Rows that the tool wrote are there to stay: what was changed before them is not sent again.
     pub async fn note(&mut self) {
-        let now = (self.done, self.owed.answered());
+        let now = (self.done, self.repeats.answered());
         if now == self.noted {
             return;
         }
@@ -253,19 +253,16 @@ impl<'a> Migration<'a> {
         signals: &mut Signals,
     ) -> Reply {
         if let Some(why) = &self.halted {
-            return No::from(Failure::refused(why.clone()).next("schema resume")).reply();
+            return ClientError::from(Failure::refused(why.clone()).next("schema resume")).reply();
         }
         let carried_out = match change.of_rows {
             true => self.change_rows(change, endpoint, sink, signals).await,
             false => self.carry_out(change, endpoint, sink, signals).await,
         };
-        match carried_out {
-            Ok(reply) => reply,
-            Err(no) => {
-                super::report_refusal(&no.failure, sink);
-                no.reply()
-            }
-        }
+        carried_out.unwrap_or_else(|error| {
+            super::report_refusal(&error.failure, sink);
+            error.reply()
+        })
     }
 
     async fn carry_out(
@@ -274,7 +271,7 @@ impl<'a> Migration<'a> {
         endpoint: &Endpoint,
         sink: &mut dyn EventSink,
         signals: &mut Signals,
-    ) -> Result<Reply, No> {
+    ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
         let (database, settings) = {
             let mut lane = change.lane.lock().await;
@@ -293,8 +290,7 @@ impl<'a> Migration<'a> {
         if change.wrote {
             self.note().await;
         }
-        let again =
-            self.owed.next(sql, database.as_deref()).map(|(place, deed)| (place, deed.noted || deed.runs_again));
+        let again = self.repeats.next(sql, database.as_deref()).map(|(at, done)| (at, done.noted || done.runs_again));
         if let Some((place, false)) = again {
             return Ok(self.done_before(place, sink));
         }
@@ -305,22 +301,24 @@ impl<'a> Migration<'a> {
                 return Ok(self.done_before(place, sink));
             }
             match refusal::for_the_server(sql, change.dialect, misfit) {
-                Some(Ask::Server(text)) => return Ok(change.lane.lock().await.ask(&text).await.map_err(gone)?),
-                Some(Ask::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
+                Some(ErrorSource::Server(text)) => {
+                    return Ok(change.lane.lock().await.ask(&text).await.map_err(gone)?);
+                }
+                Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
                 None => {}
             }
         }
         match again {
             // That nothing is done, or a table is emptied again, implies nothing about the statements after it.
-            Some((place, _)) if plan.passes.is_empty() || is_harmless(sql, change.dialect) => self.owed.pass(place),
+            Some((place, _)) if plan.passes.is_empty() || is_harmless(sql, change.dialect) => self.repeats.pass(place),
             None if plan.passes.is_empty() || is_harmless(sql, change.dialect) => {}
-            _ => self.owed.end(),
+            _ => self.repeats.end(),
         }
         refusal::of_plan(&plan, sql, database.as_deref())?;
         if let Some(failure) = planner::failure(&planned.findings) {
             return Err(failure.into());
         }
-        if plan.destroys().next().is_some() && !plan.accepted.iter().any(|code| code == DATA_LOSS) {
+        if plan.destroys().next().is_some() && !plan.accepts(DATA_LOSS) {
             return Err(refusal::destroys(&plan));
         }
         if plan.passes.is_empty() {
@@ -331,15 +329,8 @@ impl<'a> Migration<'a> {
     }
 
     async fn planned(&self, text: String, database: Option<String>) -> Result<planner::Planned, Failure> {
-        let request = planner::Request {
-            texts: vec![Text::new("statement", text)],
-            way: Direction::Up,
-            database,
-            wanted: self.terms.wanted,
-            accepted: self.terms.accepted.clone(),
-            check_timeout: CHECK_TIMEOUT,
-            to_run: true,
-        };
+        let Terms { accepted, wanted } = self.terms.clone();
+        let request = Request { accepted, wanted, ..Request::new(vec![Text::new("statement", text)], database) };
         planner::plan(self.connector, self.settings, &request).await
     }
 
@@ -351,7 +342,7 @@ impl<'a> Migration<'a> {
         endpoint: &Endpoint,
         sink: &mut dyn EventSink,
         signals: &mut Signals,
-    ) -> Result<Reply, No> {
+    ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
         let (database, settings, grants) = {
             let mut lane = change.lane.lock().await;
@@ -362,16 +353,16 @@ impl<'a> Migration<'a> {
             let (database, settings) = session_of(&mut lane).await.map_err(gone)?;
             (database, settings, lane.values("SHOW GRANTS").await.map_err(gone)?)
         };
-        if let Some(place) = self.owed.next_rows(sql, database.as_deref()) {
+        if let Some(place) = self.repeats.next_rows(sql, database.as_deref()) {
             return Ok(self.done_before(place, sink));
         }
         let planned = self.planned(format!("{settings}{sql}"), database).await?;
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
-            || planned.plan.statements.iter().any(|statement| statement.method == Method::Refuse)
+            || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
-            || may(&planned.plan, &grants, &Asker { trusted: true, account: String::new() }).is_err()
+            || may(&planned.plan, &grants, &ClientAccount { trusted: true, account: String::new() }).is_err()
         {
             return Ok(change.lane.lock().await.ask(sql).await.map_err(gone)?);
         }
@@ -387,7 +378,7 @@ impl<'a> Migration<'a> {
         endpoint: &Endpoint,
         sink: &mut dyn EventSink,
         signals: &mut Signals,
-    ) -> Result<Reply, No> {
+    ) -> Result<Reply, ClientError> {
         let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
         let node = &endpoint.node().name;
         let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
@@ -400,7 +391,7 @@ impl<'a> Migration<'a> {
             let who = lane.values("SELECT @@GLOBAL.log_bin_trust_function_creators, CURRENT_USER()").await;
             let who = who.map_err(gone)?.into_iter().next().unwrap_or_default();
             let column = |at: usize| who.get(at).cloned().flatten().unwrap_or_default();
-            may(&plan, &grants, &Asker { trusted: column(0) == "1", account: column(1) })?;
+            may(&plan, &grants, &ClientAccount { trusted: column(0) == "1", account: column(1) })?;
         }
         if !at_once && !change.of_rows {
             let asker = change.lane.lock().await.thread();
@@ -432,7 +423,7 @@ impl<'a> Migration<'a> {
 
     /// An earlier command has completed this very statement, and ended before the tool could note it.
     fn done_before(&mut self, place: usize, sink: &mut dyn EventSink) -> Reply {
-        self.owed.pass(place);
+        self.repeats.pass(place);
         let text = "An earlier command has completed this statement, and did not come to its end. It is not run again."
             .to_owned();
         report_without_run(Event::Hint { node: None, text }, sink);
@@ -493,14 +484,14 @@ async fn session_of(lane: &mut Lane) -> std::io::Result<(Option<String>, String)
 }
 
 /// The client for whom something is done.
-struct Asker {
+struct ClientAccount {
     /// `log_bin_trust_function_creators` is ON.
     trusted: bool,
     /// `user@host`.
     account: String,
 }
 
-impl Asker {
+impl ClientAccount {
     fn needs(&self, when: &When) -> bool {
         match when {
             When::Always => true,
@@ -511,7 +502,7 @@ impl Asker {
 }
 
 /// The tool's account only does for a client what that client could have done.
-fn may(plan: &Plan, grants: &[Vec<Option<String>>], asker: &Asker) -> Result<(), No> {
+fn may(plan: &Plan, grants: &[Vec<Option<String>>], asker: &ClientAccount) -> Result<(), ClientError> {
     let grants: Vec<Grant> = grants.iter().flatten().flatten().filter_map(|line| Grant::read(line)).collect();
     let needs = plan.statements.iter().flat_map(|statement| &statement.needs);
     for need in needs.filter(|need| asker.needs(&need.when)) {
@@ -521,7 +512,7 @@ fn may(plan: &Plan, grants: &[Vec<Option<String>>], asker: &Asker) -> Result<(),
         {
             let what = format!("{} ON {}", first.privilege, first.on);
             let failure = Failure::refused(format!("The account of this session lacks {what}. Nothing was changed."));
-            return Err(No::new(NOT_ALLOWED, failure.next(format!("GRANT {what} TO the account"))));
+            return Err(ClientError::new(NOT_ALLOWED, failure.next(format!("GRANT {what} TO the account"))));
         }
     }
     Ok(())
@@ -551,7 +542,12 @@ async fn finish(
 
 /// What earlier commands of this title have completed since one of them came to its end, or somebody cleaned up after it. And whether
 /// that has been done since the last one: then everything runs again.
-async fn owed(connector: &Connector, settings: &Settings, title: &str, own: &str) -> Result<(Owed, bool), Failure> {
+async fn earlier_changes(
+    connector: &Connector,
+    settings: &Settings,
+    title: &str,
+    own: &str,
+) -> Result<(Repeats, bool), Failure> {
     /// A command that a signal ended has a code from here on.
     const SIGNAL: i64 = 128;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
@@ -572,7 +568,7 @@ async fn owed(connector: &Connector, settings: &Settings, title: &str, own: &str
         let noted = journal.last_entry(&run.id).await?.map(|(_, _, body)| body).unwrap_or_default();
         let number = |name: &str| noted[name].as_u64().and_then(|number| usize::try_from(number).ok()).unwrap_or(0);
         commands.push((
-            plans.iter().zip(for_good).filter_map(|(plan, for_good)| Deed::of(plan, for_good)).collect(),
+            plans.iter().zip(for_good).filter_map(|(plan, for_good)| CompletedChange::of(plan, for_good)).collect(),
             number("done"),
             number("owed"),
         ));
@@ -584,7 +580,7 @@ async fn owed(connector: &Connector, settings: &Settings, title: &str, own: &str
     journal.close().await;
     commands.reverse();
     if !stands(connector, &all).await? {
-        return Ok((Owed::default(), true));
+        return Ok((Repeats::default(), true));
     }
-    Ok((Owed::of(commands), false))
+    Ok((Repeats::of(commands), false))
 }

@@ -4,7 +4,7 @@
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{Method, Plan, PlannedStatement, shell_word};
+use crate::plan::{Plan, PlannedStatement, shell_word};
 use crate::run::Ending;
 use crate::sql::{Dialect, may_hold_secret};
 
@@ -26,20 +26,20 @@ const OTHER: Number = (1105, "HY000");
 
 /// Why a statement is not run.
 #[derive(Debug)]
-pub(super) struct No {
+pub(super) struct ClientError {
     code: u16,
     state: String,
     pub(super) failure: Failure,
 }
 
-impl From<Failure> for No {
+impl From<Failure> for ClientError {
     fn from(failure: Failure) -> Self {
         let number = if failure.code == ExitCode::Refused { NOT_NOW } else { OTHER };
         Self::new(number, failure)
     }
 }
 
-impl No {
+impl ClientError {
     pub(super) fn new((code, state): Number, failure: Failure) -> Self {
         Self { code, state: state.to_owned(), failure }
     }
@@ -63,14 +63,12 @@ impl No {
 /// Why the plan says that a server refuses the statement, where it does.
 pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
     const BY_THE_SERVER: &[&str] = &["does-not-fit", "syntax", "refused-by-server"];
-    plan.statements.iter().find(|statement| {
-        statement.method == Method::Refuse
-            && statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str()))
-    })
+    plan.refused()
+        .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))
 }
 
 /// The source of a refusal's text.
-pub(super) enum Ask {
+pub(super) enum ErrorSource {
     /// The server itself, which gets this text.
     Server(String),
     /// The server is not asked: the statement could do harm if accepted. It would have given this number.
@@ -78,25 +76,25 @@ pub(super) enum Ask {
 }
 
 /// How the client gets the error that it knows for a statement that the server is sure to refuse. `None` where that cannot be had.
-pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedStatement) -> Option<Ask> {
+pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedStatement) -> Option<ErrorSource> {
     use Kind as K;
     let tree = crate::ddl::parse(sql, dialect);
     let with_algorithm = |append: crate::ddl::ast::Append| {
         let (head, tail) = sql.split_at_checked(append.at as usize)?;
         let comma = if append.comma { "," } else { "" };
-        Some(Ask::Server(format!("{head}{comma} ALGORITHM=INSTANT{tail}")))
+        Some(ErrorSource::Server(format!("{head}{comma} ALGORITHM=INSTANT{tail}")))
     };
     let refers = tree.operations().iter().any(|operation| matches!(operation, Operation::AddForeignKey(_)));
-    let as_it_is = || Some(Ask::Server(sql.to_owned()));
+    let as_it_is = || Some(ErrorSource::Server(sql.to_owned()));
     match &tree.body {
         // Children hold its rows.
         Body::Drop(_) if tree.kind == K::DropTable && !statement.destroys.is_empty() => {
-            Some(Ask::Nobody((1451, "23000")))
+            Some(ErrorSource::Nobody((1451, "23000")))
         }
-        _ if tree.kind == K::DropDatabase => Some(Ask::Nobody((1008, "HY000"))),
+        _ if tree.kind == K::DropDatabase => Some(ErrorSource::Nobody((1008, "HY000"))),
         _ if !statement.destroys.is_empty() => None,
         // With an algorithm the server says that it needs another one.
-        Body::AlterTable(_) if refers => Some(Ask::Nobody((1005, "HY000"))),
+        Body::AlterTable(_) if refers => Some(ErrorSource::Nobody((1005, "HY000"))),
         Body::AlterTable(alter) if alter.algorithm.is_none() => with_algorithm(alter.append?),
         Body::CreateIndex(index) if index.algorithm.is_none() && !index.or_replace => with_algorithm(index.append),
         Body::CreateTable(create) if !create.or_replace && create.source.is_none() => as_it_is(),
@@ -134,15 +132,14 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
 }
 
 /// The plan's own words, with the number that a server would have given.
-pub(super) fn as_a_server(statement: &PlannedStatement, number: Number) -> No {
-    let reasons: Vec<&str> = statement.reasons.iter().map(|reason| reason.text.as_str()).collect();
-    No::new(number, Failure::refused(reasons.join(" ")))
+pub(super) fn as_a_server(statement: &PlannedStatement, number: Number) -> ClientError {
+    ClientError::new(number, Failure::refused(statement.why()))
 }
 
 /// What the plan has against the statement.
-pub(super) fn of_plan(plan: &Plan, sql: &str, database: Option<&str>) -> Result<(), No> {
+pub(super) fn of_plan(plan: &Plan, sql: &str, database: Option<&str>) -> Result<(), ClientError> {
     let shown = plan.shown();
-    let Some(refused) = shown.statements.iter().find(|statement| statement.method == Method::Refuse) else {
+    let Some(refused) = shown.refused().next() else {
         return Ok(());
     };
     let has = |code: &str| refused.reasons.iter().any(|reason| reason.code == code);
@@ -151,9 +148,8 @@ pub(super) fn of_plan(plan: &Plan, sql: &str, database: Option<&str>) -> Result<
         () if has("rows-orphans") => ORPHAN,
         () => NOT_SO,
     };
-    let reasons: Vec<&str> = refused.reasons.iter().map(|reason| reason.text.as_str()).collect();
     let failure =
-        Failure::refused(format!("This schema change is refused, and nothing was changed. {}", reasons.join(" ")));
+        Failure::refused(format!("This schema change is refused, and nothing was changed. {}", refused.why()));
     let next = if refused.open.is_empty() {
         let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
         let whole = format!("schema plan{database} -e {}", shell_word(sql));
@@ -162,31 +158,31 @@ pub(super) fn of_plan(plan: &Plan, sql: &str, database: Option<&str>) -> Result<
         let codes: Vec<&str> = plan.accepted.iter().chain(&refused.open).map(String::as_str).collect();
         format!("schema migrate --accept {} -- COMMAND", codes.join(","))
     };
-    Err(No::new(number, failure.next(next)))
+    Err(ClientError::new(number, failure.next(next)))
 }
 
 /// Why a run did not come to its end, with the number of the server's error where there was one.
-pub(super) fn of_run(ending: Ending, of_rows: bool) -> No {
+pub(super) fn of_run(ending: Ending, of_rows: bool) -> ClientError {
     let left = ending.left.first().map_or("Nothing was changed.", String::as_str);
     let text =
         if of_rows && ending.outcome.is_final() { format!("{} {left}", ending.text) } else { ending.text.clone() };
     let failure = Failure::new(ending.outcome.code(), text);
-    let mut no = No::from(match (ending.outcome.is_final(), of_rows) {
+    let mut error = ClientError::from(match (ending.outcome.is_final(), of_rows) {
         (false, _) => failure.next("schema resume"),
         (true, false) => failure.next("schema status"),
         (true, true) => failure,
     });
-    if let Some(error) = ending.error {
-        (no.code, no.state) = error;
+    if let Some(of_server) = ending.error {
+        (error.code, error.state) = of_server;
     }
-    no
+    error
 }
 
 /// No prompt is possible while a tool runs, so consent is given before it starts.
-pub(super) fn destroys(plan: &Plan) -> No {
+pub(super) fn destroys(plan: &Plan) -> ClientError {
     let losses: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
     let text = format!("This destroys data, and nothing was changed. {}", losses.join(" "));
-    No::new(NOT_SO, Failure::refused(text).next("schema migrate --yes -- COMMAND"))
+    ClientError::new(NOT_SO, Failure::refused(text).next("schema migrate --yes -- COMMAND"))
 }
 
 #[cfg(test)]
@@ -206,7 +202,7 @@ mod tests {
     fn what_to_do_next_stands_at_the_end_however_long_the_rest_is() {
         for length in [10, 1000] {
             let failure = Failure::refused("ä".repeat(length)).next("schema resume");
-            let error = No::from(failure).reply().error.unwrap();
+            let error = ClientError::from(failure).reply().error.unwrap();
             assert!(error.message.ends_with(" Next: schema resume"), "{}", error.message);
             assert!(error.message.len() <= LONGEST + 3, "{}", error.message.len());
             assert_eq!((error.code, error.state.as_str()), (1205, "HY000"));

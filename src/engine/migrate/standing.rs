@@ -14,7 +14,7 @@ use crate::verify::{Definition, SchemaSnapshot};
 
 /// What is known of a table, view or routine after the statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Left {
+enum Expected {
     There,
     Gone,
     /// With this definition.
@@ -32,7 +32,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool
     Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))
 }
 
-fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Left) -> bool {
+fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
     // A server may keep names in lower case.
     let same = |one: &str, other: &str| one.eq_ignore_ascii_case(other);
     let mut found = seen
@@ -40,13 +40,15 @@ fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Left) -> bool {
         .iter()
         .filter(|(object, _)| same(&object.database, &name.database) && same(&object.name, &name.table));
     match left {
-        Left::There => found.next().is_some(),
-        Left::Gone => found.next().is_none(),
-        Left::Defined(definition) => found.any(|(_, now)| Definition::fingerprint(now).as_ref() == Some(definition)),
+        Expected::There => found.next().is_some(),
+        Expected::Gone => found.next().is_none(),
+        Expected::Defined(definition) => {
+            found.any(|(_, now)| Definition::fingerprint(now).as_ref() == Some(definition))
+        }
     }
 }
 
-fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Left> {
+fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Expected> {
     use Kind as K;
     let mut left = BTreeMap::new();
     for statement in statements.iter().filter(|statement| !statement.idle && statement.rows.is_none()) {
@@ -65,7 +67,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             | K::CreateProcedure
             | K::CreateEvent
             | K::CreateTrigger => {
-                left.extend(touched.first().map(|name| (name.clone(), Left::There)));
+                left.extend(touched.first().map(|name| (name.clone(), Expected::There)));
             }
             K::DropTrigger
             | K::DropTable
@@ -74,7 +76,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             | K::DropFunction
             | K::DropProcedure
             | K::DropEvent => {
-                left.extend(touched.into_iter().map(|name| (name, Left::Gone)));
+                left.extend(touched.into_iter().map(|name| (name, Expected::Gone)));
             }
             _ => {}
         }
@@ -86,14 +88,14 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
         };
         if statement.kind == K::RenameTable || tree.operations().iter().any(renames) {
             // The foreign keys of other tables now say something else.
-            for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Left::Defined(_))) {
-                *other = Left::There;
+            for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Expected::Defined(_))) {
+                *other = Expected::There;
             }
         }
         // The copying tool gives constraints other names.
         if statement.method != Method::PtOsc {
             let defined =
-                statement.leaves.iter().map(|table| (table.table.clone(), Left::Defined(table.definition.clone())));
+                statement.leaves.iter().map(|table| (table.table.clone(), Expected::Defined(table.definition.clone())));
             left.extend(defined);
         }
     }
@@ -129,7 +131,7 @@ mod tests {
             statement("rename_table", "RENAME TABLE n TO t", &[]),
             statement("create_view", "CREATE VIEW v AS SELECT 1", &[]),
         ];
-        let view = (TableName::new("a", "v"), Left::There);
+        let view = (TableName::new("a", "v"), Expected::There);
         assert_eq!(left_by(&rebuilt.iter().collect::<Vec<_>>(), dialect), BTreeMap::from([view]));
         let renamed = [
             statement("create_table", "CREATE TABLE n (id INT)", &["n"]),
@@ -137,7 +139,7 @@ mod tests {
         ];
         assert_eq!(
             left_by(&renamed.iter().collect::<Vec<_>>(), dialect),
-            BTreeMap::from([(TableName::new("a", "m"), Left::Defined("x".to_owned()))])
+            BTreeMap::from([(TableName::new("a", "m"), Expected::Defined("x".to_owned()))])
         );
     }
 }

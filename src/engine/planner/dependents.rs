@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::tables::TablesSeen;
+use super::tables::KnownTables;
 use crate::ddl::Reason;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Dependent, Draft, TRIGGER_FAILS, dependents, obstacle, warnings};
 
 /// Adds to the statements what fails after them, and to the findings what could not be read.
-pub(super) fn say(
-    seen: &mut TablesSeen,
+pub(super) fn annotate(
+    seen: &mut KnownTables,
     drafts: &mut [Draft],
     obstacles: &mut BTreeMap<usize, Vec<Reason>>,
     accepted: &[String],
@@ -29,12 +29,10 @@ pub(super) fn say(
         }
         draft.dependents = of_this.into_iter().cloned().collect();
     }
-    let hidden = programs.hidden.iter().map(|unseen| Finding {
-        check: "dependents".to_owned(),
-        verdict: Verdict::Warned,
-        node: None,
-        saw: format!("It is not certain who uses what this plan drops: {}.", unseen.why),
-        advice: unseen.grant.as_ref().map(|grant| format!("To see it: {grant}")).unwrap_or_default(),
+    let hidden = programs.hidden.iter().map(|unseen| {
+        let saw = format!("It is not certain who uses what this plan drops: {}.", unseen.why);
+        let advice = unseen.grant.as_ref().map(|grant| format!("To see it: {grant}")).unwrap_or_default();
+        Finding::new("dependents", Verdict::Warned, saw, advice)
     });
     seen.findings.extend(hidden);
 }

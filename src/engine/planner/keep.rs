@@ -1,7 +1,7 @@
 //! What a migration drops is kept where the policy says so and the server takes the statements that keep it.
 
 use super::super::play::play;
-use super::tables::TablesSeen;
+use super::tables::KnownTables;
 use crate::cluster::{Connector, Node};
 use crate::config::Settings;
 use crate::ddl::Term;
@@ -18,7 +18,7 @@ pub(super) async fn kept(
     node: &Node,
     settings: &Settings,
     drafter: &Drafter<'_>,
-    seen: &TablesSeen,
+    seen: &KnownTables,
 ) -> Result<Keeping, Unreadable> {
     let Some(time) = settings.policy.keep_dropped else { return Ok(Keeping::default()) };
     let drafted =

@@ -21,16 +21,16 @@ use super::method::pt_osc;
 use super::recorder::waits_for;
 use super::twin;
 use crate::cluster::{ClusterError, Connector, Session, facts, quote_name};
-use crate::config::Settings;
+use crate::config::{Node, Settings};
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
-use crate::plan::check::{Finding, Scene, Stage, Verdict};
+use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, TableName, seen_nodes, unseen_nodes};
 use crate::plan::{
-    Draft, Drafter, Drafts, Homeless, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan,
-    PlannedStatement, Rates, Rolling, Situation, TableGuards, accounts, beyond_reading, build, check, copied_meanwhile,
+    Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
+    Rates, Rolling, Situation, TableGuards, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile,
     named_again, redraft,
 };
 use crate::queries::written_rows;
@@ -53,6 +53,14 @@ pub struct Request {
     pub check_timeout: Duration,
     /// Whether the plan is about to run, by the account that asks.
     pub to_run: bool,
+}
+
+impl Request {
+    /// The way up of these texts, about to run, with the defaults of `schema apply`.
+    pub(crate) fn new(texts: Vec<Text>, database: Option<String>) -> Self {
+        let (way, wanted) = (Direction::Up, Override::Auto);
+        Self { texts, way, database, wanted, accepted: Vec::new(), check_timeout: CHECK_TIMEOUT, to_run: true }
+    }
 }
 
 /// A plan and what was seen while it was made.
@@ -109,9 +117,9 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     if settings.changed_by_another && !request.to_run || read_only.is_some() {
         accounts::as_changer(&mut cluster.nodes);
     }
-    let (_, server) = cluster.reference()?;
+    let server = reference(&cluster.nodes)?;
     let profile = profile(server);
-    let node = connector.node(&cluster.order[0]).map_err(|error| unseen(&error))?;
+    let node = connector.node(&cluster.order[0]).map_err(unseen)?;
     let mut texts = request.texts.clone();
     if settings.read_only {
         // It would write in scratch databases.
@@ -119,16 +127,16 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
         tracing::warn!("The statements that the migration calls or prepares could not be read. {error}");
     }
     let drafter = Drafter { texts: &texts, way: request.way, database, profile: &profile };
-    let named = drafter.named().map_err(|error| unreadable(&error))?;
-    if let Some(homeless) = &named.homeless {
-        return Err(without_database(connector, &cluster, homeless).await);
+    let named = drafter.named().map_err(unreadable)?;
+    if let Some(unqualified) = &named.unqualified {
+        return Err(without_database(connector, &cluster, unqualified).await);
     }
     waits_for("reading the tables concerned");
-    let mut seen = tables::look(connector, &named, &profile, database).await.map_err(|error| unseen(&error))?;
+    let mut seen = tables::look(connector, &named, &profile, database).await;
     // Rows and privileges are looked at later: they stand in the way of the parts as of the whole.
     let situation = Situation {
         rates: cluster.rates,
-        rolling: cluster.rolling(),
+        rolling: rolling(&cluster.nodes),
         nodes: &cluster.order,
         wanted: request.wanted,
         accepted: &request.accepted,
@@ -136,11 +144,9 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
         memory: memory(&cluster.nodes),
         ..Situation::new(&server.version_text, &settings.policy, &settings.journal.database)
     };
-    let kept = keep::kept(connector, node, settings, &drafter, &seen).await;
-    let kept = kept.map_err(|error| unreadable(&error))?;
+    let kept = keep::kept(connector, node, settings, &drafter, &seen).await.map_err(unreadable)?;
     let read = |catalog: &mut Catalog| {
-        let drafts = drafter.draft_in_parts(catalog, &situation, &kept.instead);
-        let mut drafts = drafts.map_err(|error| unreadable(&error))?;
+        let mut drafts = drafter.draft_in_parts(catalog, &situation, &kept.instead).map_err(unreadable)?;
         kept.explain(&mut drafts.statements);
         Ok::<Drafts, Failure>(drafts)
     };
@@ -149,7 +155,7 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
         return Err(nothing_to_do(&texts, request.way, left_out));
     }
     waits_for("checking the syntax on a server");
-    let unreadable = syntax::check(connector, node, &drafts).await.map_err(|error| unseen(&error))?;
+    let unreadable = syntax::check(connector, node, &drafts).await.map_err(unseen)?;
     let again = |catalog: &mut Catalog| read(catalog).map(|drafts| drafts.statements);
     let known = (&seen.before, &seen.sizes);
     let (drafts, mut refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
@@ -164,21 +170,16 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let mut planned = decided(connector, settings, cluster, seen, named, (drafts, refused), &choices).await?;
     planned.plan.left_out = left_out;
     if let Some(account) = read_only.filter(|_| !settings.changed_by_another) {
-        planned.findings.push(Finding {
-            check: "privileges".to_owned(),
-            verdict: Verdict::Warned,
-            node: None,
-            saw: format!("{account} is read-only. Running this plan needs an account that may change the schema."),
-            advice: "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it."
-                .to_owned(),
-        });
+        let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
+        let advice = "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
+        planned.findings.push(Finding::new("privileges", Verdict::Warned, saw, advice));
     }
     Ok(planned)
 }
 
 /// Names which databases have what is named without one.
-async fn without_database(connector: &Connector, cluster: &ClusterState, homeless: &Homeless) -> Failure {
-    let Homeless { name, place } = homeless;
+async fn without_database(connector: &Connector, cluster: &ClusterState, unqualified: &UnqualifiedName) -> Failure {
+    let UnqualifiedName { name, place } = unqualified;
     let failure = Failure::usage(format!("{place}: `{name}` has no database. Nothing was changed."));
     let find = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
         let sql =
@@ -226,12 +227,12 @@ pub(crate) async fn recheck(
             .next("schema plan --out FILE"));
     };
     let cluster = ClusterState::look(connector, settings, CATCH_UP).await?;
-    let (_, server) = cluster.reference()?;
+    let server = reference(&cluster.nodes)?;
     let profile = profile(server);
     let named = named_again(&saved, &profile);
-    let mut seen = tables::look(connector, &named, &profile, None).await.map_err(|error| unseen(&error))?;
+    let mut seen = tables::look(connector, &named, &profile, None).await;
     let drafts = redraft(&saved, &mut seen.catalog, &profile);
-    let node = connector.node(&cluster.order[0]).map_err(|error| unseen(&error))?;
+    let node = connector.node(&cluster.order[0]).map_err(unseen)?;
     let again = |catalog: &mut Catalog| Ok(redraft(&saved, catalog, &profile));
     let known = (&seen.before, &seen.sizes);
     let (drafts, refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
@@ -259,10 +260,8 @@ pub(crate) async fn recheck(
         saved.statements.iter().any(|then| then.index == now.index && then.method != now.method)
     };
     let today = planned.plan.shown();
-    let why = today.statements.iter().filter(differs).map(|statement| {
-        let reasons: Vec<&str> = statement.reasons.iter().map(|reason| reason.text.as_str()).collect();
-        format!("Statement {} today: {}", statement.index, reasons.join(" "))
-    });
+    let changed = today.statements.iter().filter(differs);
+    let why = changed.map(|statement| format!("Statement {} today: {}", statement.index, statement.why()));
     Err(changes.into_iter().chain(why).fold(stale, Failure::hint).next("schema plan --out FILE"))
 }
 
@@ -285,20 +284,18 @@ impl ClusterState {
         let clean = twin::clean(connector);
         let (nodes, rates, ()) =
             tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
-        let order = writers_last(&nodes);
-        let cluster = Self { nodes, order, rates };
-        cluster.reference()?;
-        Ok(cluster)
+        reference(&nodes)?;
+        Ok(Self { order: writers_last(&nodes), nodes, rates })
     }
+}
 
-    fn rolling(&self) -> Rolling {
-        Rolling::Nodes(self.nodes.iter().filter(|node| node.facts.is_ok()).count())
-    }
+fn rolling(nodes: &[NodeObservation]) -> Rolling {
+    Rolling::Nodes(seen_nodes(nodes).count())
+}
 
-    /// A node that answers, whose settings stand for all: a check says where they differ.
-    fn reference(&self) -> Result<(&str, &NodeFacts), Failure> {
-        seen_nodes(&self.nodes).next().ok_or_else(|| nobody_answers(&self.nodes))
-    }
+/// A node that answers, whose settings stand for all: a check says where they differ.
+fn reference(nodes: &[NodeObservation]) -> Result<&NodeFacts, Failure> {
+    seen_nodes(nodes).next().map(|(_, facts)| facts).ok_or_else(|| nobody_answers(nodes))
 }
 
 /// What the user wishes of a plan.
@@ -314,16 +311,15 @@ async fn decided(
     connector: &Connector,
     settings: &Settings,
     cluster: ClusterState,
-    mut seen: tables::TablesSeen,
+    mut seen: tables::KnownTables,
     named: Named,
     (mut drafts, refused): (Vec<Draft>, BTreeMap<usize, Reason>),
     choices: &Choices<'_>,
 ) -> Result<Planned, Failure> {
-    let rolling = cluster.rolling();
     let ClusterState { mut nodes, order, rates } = cluster;
-    let (_, server) = seen_nodes(&nodes).next().ok_or_else(|| nobody_answers(&nodes))?;
+    let server = reference(&nodes)?;
     // The node that writes least can spare it most.
-    let spare = connector.node(&order[0]).map_err(|error| unseen(&error))?;
+    let spare = connector.node(&order[0]).map_err(unseen)?;
     count_rows(connector, spare, &mut drafts, choices.check_timeout).await;
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
@@ -333,12 +329,12 @@ async fn decided(
     for (index, reason) in copied_meanwhile(&drafts, choices.accepted, &seen.sizes) {
         obstacles.entry(index).or_default().push(reason);
     }
-    dependents::say(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
-    queries::say(connector, settings, &seen, &mut drafts).await;
+    dependents::annotate(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
+    queries::annotate(connector, settings, &seen, &mut drafts).await;
     let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
     let mut situation = Situation {
         rates,
-        rolling,
+        rolling: rolling(&nodes),
         nodes: &order,
         wanted: choices.wanted,
         accepted: choices.accepted,
@@ -377,7 +373,7 @@ async fn decided(
 /// By statement: why no triggers can be made for it.
 async fn unguardable(
     connector: &Connector,
-    node: &crate::config::Node,
+    node: &Node,
     drafts: &[Draft],
     nodes: &[NodeObservation],
 ) -> BTreeMap<usize, Reason> {
@@ -400,8 +396,8 @@ async fn unguardable(
 }
 
 /// Why triggers do not see all that becomes of these tables: their own foreign keys change them, on each node.
-async fn changed_by_others(connector: &Connector, node: &crate::config::Node, tables: &[TableName]) -> Option<Reason> {
-    let reason = |text: String| Some(Reason { code: "no-guards".to_owned(), text });
+async fn changed_by_others(connector: &Connector, node: &Node, tables: &[TableName]) -> Option<Reason> {
+    let reason = |text: String| Some(Reason::new("no-guards", text));
     for table in tables {
         let sql = "SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name \
                    = ? AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')) LIMIT 1";
@@ -467,7 +463,7 @@ async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], 
 
 /// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
 /// size of the table counts.
-async fn count_rows(connector: &Connector, node: &crate::config::Node, drafts: &mut [Draft], limit: Duration) {
+async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], limit: Duration) {
     let wanted = |draft: &&mut Draft| draft.part == Part::Rows && !draft.few;
     let mut session = None;
     // The settings that are in force.
@@ -506,12 +502,12 @@ async fn checked(
     (tables, sizes): (&[TableName], BTreeMap<TableName, TableFacts>),
 ) -> Result<Vec<Finding>, Failure> {
     let copying = match plan.statements.iter().any(|statement| statement.copy.is_some()) {
-        true => Some(copying(connector, nodes, plan, sizes).await.map_err(|error| unseen(&error))?),
+        true => Some(copying(connector, nodes, plan, sizes).await.map_err(unseen)?),
         false => None,
     };
     let balancers = settings.balancers.len();
-    let scene = Scene { nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
-    Ok(check::run(stage, &scene))
+    let input = CheckInput { nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
+    Ok(check::run(stage, &input))
 }
 
 /// What a plan that copies tables needs to know besides.
@@ -537,17 +533,13 @@ async fn copying(
 
 /// The failure that findings mean for a command that wants to change something; `None` when all of them passed.
 pub fn failure(findings: &[Finding]) -> Option<Failure> {
-    let worst = check::worst(findings);
     let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= Verdict::Failed).collect();
     let (first, rest) = bad.split_first()?;
     // What could not be seen comes first: what else was found may follow from it.
-    let message = match worst {
-        Verdict::Unseen => format!("Not enough is known to go on: {} Nothing was changed.", first.saw),
-        _ => format!("The cluster is not ready for a schema change: {} Nothing was changed.", first.saw),
-    };
-    let mut failure = match worst {
-        Verdict::Unseen => Failure::unobservable(message),
-        _ => Failure::refused(message),
+    let saw = &first.saw;
+    let mut failure = match check::worst(findings) {
+        Verdict::Unseen => Failure::unobservable(format!("Not enough is known to go on: {saw} Nothing was changed.")),
+        _ => Failure::refused(format!("The cluster is not ready for a schema change: {saw} Nothing was changed.")),
     };
     if !first.advice.is_empty() {
         failure = failure.hint(first.advice.clone());
@@ -562,15 +554,14 @@ pub fn failure(findings: &[Finding]) -> Option<Failure> {
 pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding> {
     let names: Vec<String> = nodes.iter().map(|node| node.node.clone()).collect();
     let version = seen_nodes(nodes).next().map_or_else(String::new, |(_, facts)| facts.version_text.clone());
-    let rolling = Rolling::Nodes(nodes.iter().filter(|node| node.facts.is_ok()).count());
     let any = Situation::new(&version, &settings.policy, &settings.journal.database);
-    let plan = build(Vec::new(), &Situation { rolling, nodes: &names, ..any });
+    let plan = build(Vec::new(), &Situation { rolling: rolling(nodes), nodes: &names, ..any });
     let balancers = settings.balancers.len();
-    let scene = Scene { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
-    let mut findings = check::run(Stage::Plan, &scene);
+    let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
+    let mut findings = check::run(Stage::Plan, &input);
     // Whichever change it is may have to roll.
     for name in &names {
-        let leaves = Scene { leaving: Some(name), ..scene };
+        let leaves = CheckInput { leaving: Some(name), ..input };
         let of_a_roll = check::run(Stage::BeforeNode, &leaves).into_iter().filter(|finding| finding.check == "quorum");
         findings.extend(of_a_roll.map(|finding| Finding { verdict: finding.verdict.min(Verdict::Warned), ..finding }));
     }
@@ -590,11 +581,12 @@ fn nobody_answers(nodes: &[NodeObservation]) -> Failure {
     unseen_nodes(nodes).into_iter().fold(failure, |failure, (names, why)| failure.hint(format!("{names}: {why}.")))
 }
 
-fn unseen(error: &ClusterError) -> Failure {
+fn unseen(error: ClusterError) -> Failure {
     Failure::unobservable(format!("{error} Nothing was changed."))
 }
 
-fn unreadable(error: &Unreadable) -> Failure {
+/// A text that cannot be planned ends the command before anything was touched.
+pub(crate) fn unreadable(error: Unreadable) -> Failure {
     Failure::usage(format!("{error} Nothing was changed."))
 }
 
@@ -638,12 +630,12 @@ fn by_writes(mut nodes: Vec<(String, Option<f64>)>) -> Vec<String> {
 /// What the rows have against each statement, and what they have against a roll of it.
 async fn asked(
     connector: &Connector,
-    node: &crate::config::Node,
+    node: &Node,
     drafts: &[Draft],
     choices: &Choices<'_>,
 ) -> (BTreeMap<usize, Vec<Reason>>, BTreeMap<usize, Reason>) {
     let (mut obstacles, mut misfits) = (BTreeMap::new(), BTreeMap::new());
-    for draft in drafts.iter().filter(|draft| draft.part == Part::Change && draft.fits()) {
+    for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
         waits_for(format!("checking whether statement {} can run on the rows", draft.index));
         let (found, misfit) = rows::ask(connector, node, draft, choices).await;
         if !found.is_empty() {

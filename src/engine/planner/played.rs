@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::play::{Shown, play};
+use super::super::play::{PlayResults, play};
 use super::super::recorder::waits_for;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::ddl::Reason;
@@ -38,7 +38,7 @@ pub async fn played(
     waits_for("trying the statements on empty copies of their tables");
     let mut corrected = before.clone();
     let mut others: BTreeMap<String, String> = BTreeMap::new();
-    let mut shown = Shown::new();
+    let mut shown = PlayResults::new();
     for _ in 0..ROUNDS {
         shown = match play(connector, node, &drafts, sizes, &before.settings).await {
             Ok(shown) => shown,
@@ -82,7 +82,7 @@ pub async fn played(
 }
 
 /// The table that the server leaves, where the rules foresee another one.
-fn other(draft: &Draft, shown: &Shown, catalog: &Catalog) -> Option<(String, Table)> {
+fn other(draft: &Draft, shown: &PlayResults, catalog: &Catalog) -> Option<(String, Table)> {
     let foreseen = draft.after.as_deref().filter(|table| table.is_sure() && draft.fits())?;
     let seen = shown.get(&draft.index)?;
     let (name, create) = seen.leaves.iter().find(|(name, _)| name.table == foreseen.name)?;
@@ -102,11 +102,5 @@ fn not_played(error: &ClusterError) -> Finding {
 }
 
 fn finding(saw: &str, advice: &str) -> Finding {
-    Finding {
-        check: "twin".to_owned(),
-        verdict: Verdict::Warned,
-        node: None,
-        saw: saw.to_owned(),
-        advice: advice.to_owned(),
-    }
+    Finding::new("twin", Verdict::Warned, saw, advice)
 }

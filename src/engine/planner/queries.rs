@@ -1,6 +1,6 @@
 //! Queries that were seen lately and use what a plan takes away, or what it adds and nobody may use yet.
 
-use super::tables::TablesSeen;
+use super::tables::KnownTables;
 use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Reason;
@@ -15,7 +15,7 @@ const UNUSED: &[&str] = &["dropped-column-unused", "new-column-unused", "renamed
 const MOST: usize = 3;
 
 /// Adds to the statements, and to the conditions of their rolls, the queries that were seen.
-pub(super) async fn say(connector: &Connector, settings: &Settings, seen: &TablesSeen, drafts: &mut [Draft]) {
+pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &KnownTables, drafts: &mut [Draft]) {
     let programs = seen.programs.as_ref().map_or(&[][..], |programs| &programs.all);
     let gone = if seen.programs.is_some() { taken(drafts, &seen.before, programs) } else { Vec::new() };
     let wanted: Vec<(Vec<Wanted>, bool)> = drafts
@@ -52,7 +52,7 @@ pub(super) async fn say(connector: &Connector, settings: &Settings, seen: &Table
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
         let summary = summary(&found, &digests);
         if *takes && !found.is_empty() {
-            draft.judgement.reasons.push(Reason { code: "queries-use-it".to_owned(), text: summary.clone() });
+            draft.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
         }
         for condition in &mut draft.rolling.compatibility.conditions {
             if UNUSED.contains(&condition.code.as_str()) {

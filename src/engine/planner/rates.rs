@@ -1,12 +1,13 @@
 //! How fast this cluster's servers are, from its own journal.
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
-use crate::plan::{Costs, Labour, Method, Rates, Sample};
+use crate::plan::{Costs, Method, Rates, Sample};
 use crate::run::{RunKind, RunState};
 
 /// Runs that are looked at. Hardware and data change; old runs say little about today.
@@ -43,13 +44,8 @@ fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
         if serde_json::from_value::<Method>(statement["method"].clone()).is_ok_and(Method::swaps) {
             return None;
         }
-        let algorithm = serde_json::from_value(statement["algorithm"].clone()).ok()?;
-        let factor = then.factor(match algorithm {
-            Algorithm::Instant => return None,
-            Algorithm::Nocopy => Labour::Keys,
-            Algorithm::Inplace => Labour::Rebuild,
-            Algorithm::Copy => Labour::Copy,
-        });
+        let algorithm = Algorithm::deserialize(&statement["algorithm"]).ok().filter(|it| *it != Algorithm::Instant)?;
+        let factor = then.factor(algorithm.into());
         // What it costs without any row says nothing about the pace.
         let fixed = statement["estimate"]["fixed_seconds"].as_f64()?;
         let predicted = (statement["estimate"]["node_seconds"].as_f64()? - fixed) / factor;

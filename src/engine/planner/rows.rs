@@ -89,14 +89,12 @@ async fn question(
 
 /// Rows of today would be cut while two schemas live side by side.
 fn cannot_cross(guard: &str) -> Reason {
-    Reason {
-        code: MISFIT.to_owned(),
-        text: format!(
-            "Some values fit only one of the two schemas. During a roll, a write to such a row would store another \
-             value on the other nodes. Fix these rows, or use a method that changes all nodes at once. The query that \
-             found them: {guard}"
-        ),
-    }
+    let text = format!(
+        "Some values fit only one of the two schemas. During a roll, a write to such a row would store another \
+         value on the other nodes. Fix these rows, or use a method that changes all nodes at once. The query that \
+         found them: {guard}"
+    );
+    Reason::new(MISFIT, text)
 }
 
 fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
@@ -111,27 +109,19 @@ fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
             format!("({})", values.collect::<Vec<String>>().join(", "))
         })
         .collect();
-    Reason {
-        code: format!("rows-{}", check.code),
-        text: format!(
-            "There are {}, such as {}. Fix them first. All of them: {}",
-            check.what,
-            samples.join(", "),
-            check.all
-        ),
-    }
+    let text =
+        format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples.join(", "), check.all);
+    Reason::new(format!("rows-{}", check.code), text)
 }
 
 /// Today's rows do not show it, and there are some.
 fn unasked(check: &DataCheck, why: &str) -> Reason {
-    Reason {
-        code: ROWS_UNCHECKED.to_owned(),
-        text: format!(
-            "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \
-             statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
-            check.what
-        ),
-    }
+    let text = format!(
+        "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \
+         statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
+        check.what
+    );
+    Reason::new(ROWS_UNCHECKED, text)
 }
 
 fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
@@ -140,11 +130,9 @@ fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Rea
     } else {
         error.to_string().trim_end_matches('.').to_owned()
     };
-    Reason {
-        code: ROWS_UNCHECKED.to_owned(),
-        text: format!(
-            "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, check yourself \
-             ({sql}), or add --accept {ROWS_UNCHECKED}."
-        ),
-    }
+    let text = format!(
+        "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, check yourself \
+         ({sql}), or add --accept {ROWS_UNCHECKED}."
+    );
+    Reason::new(ROWS_UNCHECKED, text)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::trial::{reads_alike, set};
+use super::super::twin::server_only;
 use crate::cluster::{ClusterError, Connector, Rows, quote_name};
 use crate::config::Node;
 use crate::ddl::Reason;
@@ -38,7 +39,7 @@ pub(super) async fn check(
             // Without a default database the parser stops at the first name that lacks one. A database that is only
             // made by this very plan is not there yet; then it stops at that name, which is no syntax error.
             if let Some(name) = &database {
-                ignore_refusal(session.query(&format!("USE {}", quote_name(name))).await)?;
+                server_only(session.query(&format!("USE {}", quote_name(name))).await)?;
             }
         }
         let sql = match draft.part {
@@ -50,11 +51,11 @@ pub(super) async fn check(
             Part::Session => {
                 read_as = None;
                 let reason = match set(&mut session, &draft.sql, draft.dialect, draft.database.as_deref()).await {
-                    Ok(done) => done.err().map(|does| Reason {
-                        code: "query-refused".to_owned(),
-                        text: format!(
+                    Ok(done) => done.err().map(|does| {
+                        let text = format!(
                             "It {does}, and would do so in each session that the migration needs. Leave it out."
-                        ),
+                        );
+                        Reason::new("query-refused", text)
                     }),
                     Err(error) => answer(draft, Err(error))?,
                 };
@@ -85,30 +86,20 @@ fn answer(draft: &Draft, answer: Result<Rows, ClusterError>) -> Result<Option<Re
         Err(ClusterError::Server { code, message, .. }) if OF_THE_TEXT.contains(&code) => {
             Ok(Some(syntax_error(draft, &message)))
         }
-        answer => ignore_refusal(answer).map(|()| None),
+        answer => server_only(answer).map(|()| None),
     }
 }
 
 /// The file sets `sql_mode` to something that only the server can evaluate.
 fn read_otherwise() -> Reason {
-    Reason {
-        code: "setting-refused".to_owned(),
-        text: "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
-               'MODE,MODE', and SET NAMES utf8mb4."
-            .to_owned(),
-    }
+    let text = "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
+                'MODE,MODE', and SET NAMES utf8mb4.";
+    Reason::new("setting-refused", text)
 }
 
 fn reads(draft: &Draft) -> String {
     // In the server's own sql_mode, which decides how the statement is read.
     format!("PREPARE galera_schema_reads FROM {}", hex_text(&draft.sql))
-}
-
-fn ignore_refusal(answer: Result<Rows, ClusterError>) -> Result<(), ClusterError> {
-    match answer {
-        Ok(_) | Err(ClusterError::Server { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
 }
 
 fn syntax_error(draft: &Draft, message: &str) -> Reason {
@@ -117,10 +108,8 @@ fn syntax_error(draft: &Draft, message: &str) -> Reason {
         near(message).map_or_else(String::new, |near| format!(" near `{}`", near.lines().next().unwrap_or(near)));
     // The first sentence says what is wrong; what follows it repeats the text.
     let says = message.split("; check the manual").next().unwrap_or(message).trim_end_matches('.');
-    Reason {
-        code: "refused-by-server".to_owned(),
-        text: format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.file),
-    }
+    let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.file);
+    Reason::new("refused-by-server", text)
 }
 
 /// The file's line and column, both 1-based, for `.. near 'TEXT' at line N`, where N counts from the statement's first

@@ -1,7 +1,6 @@
 //! The tables that a plan concerns, as every node defines them.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use super::programs;
@@ -16,7 +15,7 @@ use crate::plan::{Amount, Named};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope, compare};
 
 /// What was seen of the tables.
-pub(super) struct TablesSeen {
+pub(super) struct KnownTables {
     /// What statements are judged on.
     pub(super) catalog: Catalog,
     /// Each table where it is largest, with statistics that are not old where a node has such.
@@ -40,11 +39,11 @@ pub(super) async fn look(
     named: &Named,
     profile: &ServerProfile,
     database: Option<&str>,
-) -> Result<TablesSeen, ClusterError> {
+) -> KnownTables {
     let mut catalog = Catalog::new(profile.settings.clone());
     catalog.default_database = database.map(ToOwned::to_owned);
-    know_names(connector, &mut catalog).await?;
-    let mut seen = TablesSeen {
+    know_names(connector, &mut catalog).await;
+    let mut seen = KnownTables {
         before: catalog.clone(),
         catalog,
         sizes: BTreeMap::new(),
@@ -58,7 +57,7 @@ pub(super) async fn look(
     let dropped: Vec<String> = named.dropped.iter().cloned().collect();
     if names.is_empty() && dropped.is_empty() {
         seen.programs = programs::read(connector, named, profile).await;
-        return Ok(seen);
+        return seen;
     }
     let look = async |which: Tables<'_>| connector.look_at_all(async |session| tables(session, which).await).await;
     let (snapshots, mut sizes, of_databases, programs) = tokio::join!(
@@ -78,32 +77,29 @@ pub(super) async fn look(
             if *doc_id != facts.doc_id {
                 *doc_id = None;
             }
-            match seen.sizes.entry(name) {
-                Entry::Vacant(entry) => {
-                    entry.insert(facts);
-                }
-                Entry::Occupied(mut entry) => larger(entry.get_mut(), facts),
+            match seen.sizes.get_mut(&name) {
+                Some(known) => larger(known, facts),
+                None => drop(seen.sizes.insert(name, facts)),
             }
         }
     }
-    let Some((_, reference)) = snapshots.shown.first() else { return Ok(seen) };
+    let Some((_, reference)) = snapshots.shown.first() else { return seen };
     for (object, definition) in &reference.objects {
         let Definition::Known { sql, .. } = definition else { continue };
         if matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View) {
-            learn(&mut seen.catalog, &object.database, sql);
+            let statement = crate::ddl::parse(sql, seen.catalog.settings.dialect);
+            seen.catalog.apply(&statement, sql, Some(&object.database));
         }
         if object.kind == ObjectKind::Table {
-            let hidden = match doc_ids.get(&TableName::new(&object.database, &object.name)).copied().flatten() {
+            let name = TableName::new(&object.database, &object.name);
+            let hidden = match doc_ids.get(&name).copied().flatten() {
                 Some(true) => HiddenDocId::There,
                 Some(false) => HiddenDocId::Gone,
                 None => HiddenDocId::Unknown,
             };
-            let format = seen.sizes.get(&TableName::new(&object.database, &object.name));
-            let format = format.and_then(|facts| facts.row_format.as_deref());
+            let format = seen.sizes.get(&name).and_then(|facts| facts.row_format.as_deref());
             seen.catalog.set_history(&object.database, &object.name, hidden, format);
-        }
-        if object.kind == ObjectKind::Table {
-            seen.definitions.insert(TableName::new(&object.database, &object.name), sql.clone());
+            seen.definitions.insert(name, sql.clone());
         }
     }
     for name in &names {
@@ -125,11 +121,11 @@ pub(super) async fn look(
     }
     seen.findings = agreement(&snapshots);
     seen.before = seen.catalog.clone();
-    Ok(seen)
+    seen
 }
 
 /// Adds the names of databases, triggers, routines, events and accounts, from the first node that answers.
-async fn know_names(connector: &Connector, catalog: &mut Catalog) -> Result<(), ClusterError> {
+async fn know_names(connector: &Connector, catalog: &mut Catalog) {
     for node in connector.nodes() {
         let Ok(mut session) = connector.observer(node).await else { continue };
         let known = names_of(&mut session, catalog).await;
@@ -138,7 +134,6 @@ async fn know_names(connector: &Connector, catalog: &mut Catalog) -> Result<(), 
             break;
         }
     }
-    Ok(())
 }
 
 async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), ClusterError> {
@@ -227,16 +222,9 @@ struct Snapshots {
     hidden: Vec<(String, ClusterError)>,
 }
 
-/// Adds one definition to the catalogue, in its own database.
-fn learn(catalog: &mut Catalog, database: &str, create: &str) {
-    let statement = crate::ddl::parse(create, catalog.settings.dialect);
-    catalog.apply(&statement, create, Some(database));
-}
-
 /// A change on top of a difference makes two of them. A definition that is not shown is not known to be the same.
 fn agreement(snapshots: &Snapshots) -> Vec<Finding> {
-    let finding =
-        |verdict, saw, advice| Finding { check: "same-definition".to_owned(), verdict, node: None, saw, advice };
+    let finding = |verdict, saw: String, advice: String| Finding::new("same-definition", verdict, saw, advice);
     let comparison = compare(&snapshots.shown);
     let mut findings = Vec::new();
     if !comparison.differences.is_empty() {

@@ -1,7 +1,7 @@
 //! A roll needs a load balancer to drain: clients that stay on a node in RSU hang in COMMIT for the whole DDL
 //! (measured on 10.11.19).
 
-use super::{AHEAD, Check, Look, Notes, Scene, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "balancer",
@@ -13,8 +13,8 @@ pub(super) const CHECK: Check = Check {
 /// Accepting this code allows a roll without any load balancer.
 pub(super) const NO_BALANCER: &str = "no-balancer";
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if scene.rolls() && scene.balancers == 0 && !scene.plan.accepted.iter().any(|code| code == NO_BALANCER) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if input.rolls() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {
         notes.add(
             Verdict::Failed,
             None,

@@ -4,7 +4,7 @@
 //! Only the plugin `metadata_lock_info` names every holder. Without it most of them show by other signs; what would not
 //! show is said.
 
-use super::{ALWAYS, Check, Look, Notes, Scene, Verdict};
+use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
 use crate::plan::facts::{Activity, NodeFacts};
 
 pub(super) const CHECK: Check = Check {
@@ -14,15 +14,15 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     // In a roll only the node that changes waits for its own lock holders.
-    let waits = |name: &str| scene.leaving.is_none_or(|leaving| leaving == name);
-    let asked = || scene.seen().filter(|(name, _)| waits(name));
+    let waits = |name: &str| input.leaving.is_none_or(|leaving| leaving == name);
+    let asked = || input.seen().filter(|(name, _)| waits(name));
     let hidden = asked().filter_map(|(name, facts)| Some((name, facts.blockers.as_ref().err()?)));
     notes.hidden("Whether a backup or a global lock is in force", hidden);
     for (name, facts) in asked() {
         for blocker in facts.blockers.iter().flatten() {
-            if blocker.table.as_ref().is_some_and(|table| !scene.concerns(table)) {
+            if blocker.table.as_ref().is_some_and(|table| !input.concerns(table)) {
                 continue;
             }
             let thread = blocker.thread_id.map_or_else(String::new, |thread| format!(", thread {thread}"));
@@ -36,15 +36,15 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
             );
         }
         if facts.lock_holders.is_err() {
-            signs(scene, name, facts, notes);
+            signs(input, name, facts, notes);
         }
     }
     half_seen(asked(), notes);
 }
 
 /// Where lock holders are not visible, the sessions that wait for them still are.
-fn signs(scene: &Scene<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
-    let names_one = |one: &&Activity| one.statement.as_ref().is_some_and(|statement| scene.is_named_in(statement));
+fn signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
+    let names_one = |one: &&Activity| one.statement.as_ref().is_some_and(|statement| input.is_named_in(statement));
     for one in facts.activity.iter().flatten().filter(names_one) {
         let Some(state) = &one.waits_for else { continue };
         notes.fail(
@@ -56,7 +56,7 @@ fn signs(scene: &Scene<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>
             "Wait until it is over, or find the session: INSTALL SONAME 'metadata_lock_info' shows it.",
         );
     }
-    for table in facts.in_use.iter().filter(|table| scene.concerns(table)) {
+    for table in facts.in_use.iter().filter(|table| input.concerns(table)) {
         notes.warn(
             name,
             format!("{table} was in use at every look on node {name}; it is unknown whether LOCK TABLES is the cause."),

@@ -1,6 +1,6 @@
 //! A table that is copied: nothing else hangs on it that the copy would not have, and nothing of an earlier copy is left.
 
-use super::{AHEAD, Check, Look, Notes, Scene, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::guards::PASSED_BY;
 use crate::plan::{COPY_TOOL, TableCopy};
@@ -13,15 +13,15 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if scene.copies().next().is_some() {
-        for (name, _) in scene.seen().filter(|(_, facts)| facts.passes_triggers_by()) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if input.copies().next().is_some() {
+        for (name, _) in input.seen().filter(|(_, facts)| facts.passes_triggers_by()) {
             notes.fail(name, format!("The copy would lose rows: {PASSED_BY}."), "");
         }
     }
-    for copy in scene.copies() {
+    for copy in input.copies() {
         let name = TableName::new(&copy.database, &copy.table);
-        let Some(facts) = scene.copying else {
+        let Some(facts) = input.copying else {
             notes.add(Verdict::Unseen, None, format!("The triggers and foreign keys of {name} are unknown."), "");
             continue;
         };
@@ -38,41 +38,37 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
         one(&name, copy, table, notes);
         let left = facts.leftovers.get(&name).map_or(&[][..], Vec::as_slice);
         if !left.is_empty() {
-            let drops: Vec<String> =
-                left.iter().map(|left| format!("DROP TABLE {}.{};", quote(&name.database), quote(left))).collect();
+            let drops = drops("TABLE", &name.database, left);
             notes.add(
                 Verdict::Warned,
                 None,
                 format!("Beside {name} there is {}, which an earlier copy may have left.", left.join(", ")),
-                format!("They are left as they are. If they are not needed: {}", drops.join(" ")),
+                format!("They are left as they are. If they are not needed: {drops}"),
             );
         }
     }
 }
 
 fn one(name: &TableName, copy: &TableCopy, table: &TableFacts, notes: &mut Notes<'_>) {
-    let (left, own): (Vec<&String>, Vec<&String>) =
-        table.triggers.iter().partition(|trigger| copy.triggers().contains(trigger));
+    let (left, own): (Vec<String>, Vec<String>) =
+        table.triggers.iter().cloned().partition(|trigger| copy.triggers().contains(trigger));
     if !left.is_empty() {
-        let drops: Vec<String> =
-            left.iter().map(|trigger| format!("DROP TRIGGER {}.{};", quote(&name.database), quote(trigger))).collect();
+        let drops = drops("TRIGGER", &name.database, &left);
         notes.add(
             Verdict::Failed,
             None,
             format!("{name} has triggers of {COPY_TOOL}: another one runs, or was killed."),
             format!(
-                "Look for it in the process list of every node (its statements say {COPY_TOOL}). If none is there: {} Only then \
-                 drop the table that they write to.",
-                drops.join(" ")
+                "Look for it in the process list of every node (its statements say {COPY_TOOL}). If none is there: {drops} Only then \
+                 drop the table that they write to."
             ),
         );
     }
     if !own.is_empty() {
-        let names: Vec<&str> = own.iter().map(|trigger| trigger.as_str()).collect();
         notes.add(
             Verdict::Failed,
             None,
-            format!("{name} has triggers ({}); the copy would not have them.", names.join(", ")),
+            format!("{name} has triggers ({}); the copy would not have them.", own.join(", ")),
             "Leave out --method pt-osc, or drop the triggers during the change.",
         );
     }
@@ -99,4 +95,10 @@ fn one(name: &TableName, copy: &TableCopy, table: &TableFacts, notes: &mut Notes
             "Leave out --method pt-osc.",
         );
     }
+}
+
+/// The statements that drop these objects of a database.
+fn drops(kind: &str, database: &str, names: &[String]) -> String {
+    let each = names.iter().map(|name| format!("DROP {kind} {}.{};", quote(database), quote(name)));
+    each.collect::<Vec<_>>().join(" ")
 }

@@ -1,6 +1,6 @@
 //! A table is copied by Percona Toolkit, which must be on the machine that this program runs on.
 
-use super::{AHEAD, Check, Look, Notes, Scene, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 use crate::plan::COPY_TOOL;
 
 pub(super) const CHECK: Check = Check {
@@ -13,11 +13,11 @@ pub(super) const CHECK: Check = Check {
 /// The release whose behaviour is known: what it leaves behind, and in which order it works.
 const KNOWN: &str = "3.2.1";
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if scene.copies().next().is_none() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if input.copies().next().is_none() {
         return;
     }
-    let tool = scene.copying.map(|facts| &facts.tool);
+    let tool = input.copying.map(|facts| &facts.tool);
     let install = format!("Install the package percona-toolkit on this machine; {COPY_TOOL} must be in PATH.");
     match tool {
         Some(Ok(version)) if version == KNOWN => {}

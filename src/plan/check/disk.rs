@@ -1,6 +1,6 @@
 //! A rebuild or a copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::{AHEAD, Check, Look, Notes, Scene, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 use crate::ddl::Algorithm;
 use crate::plan::size;
 
@@ -14,10 +14,10 @@ pub(super) const CHECK: Check = Check {
 /// Bytes that a serving node has: InnoDB itself writes more in minutes.
 const LITTLE: u64 = 100_000_000;
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.
-    let largest = scene
+    let largest = input
         .plan
         .statements
         .iter()
@@ -33,7 +33,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
     }
     let needed = largest.saturating_mul(2);
     let mut hidden: Vec<&str> = Vec::new();
-    for (name, facts) in scene.seen() {
+    for (name, facts) in input.seen() {
         match &facts.disk_free {
             Ok(free) if *free >= needed => {}
             Ok(free) => notes.fail(

@@ -1,6 +1,6 @@
 //! The cluster is not struggling already: queues are short and flow control is quiet.
 
-use super::{ALWAYS, Check, Look, Notes, Scene};
+use super::{ALWAYS, Check, CheckInput, Look, Notes};
 use crate::plan::facts::{NodeFacts, NodeObservation};
 
 pub(super) const CHECK: Check = Check {
@@ -10,8 +10,8 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    for (name, facts) in scene.seen() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    for (name, facts) in input.seen() {
         if is_paused(facts) {
             notes.fail(
                 name,

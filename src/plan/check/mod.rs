@@ -80,6 +80,13 @@ pub struct Finding {
     pub advice: String,
 }
 
+impl Finding {
+    /// What a check says of no node in particular.
+    pub(crate) fn new(check: &str, verdict: Verdict, saw: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self { check: check.to_owned(), verdict, node: None, saw: saw.into(), advice: advice.into() }
+    }
+}
+
 /// What the checks of the cluster itself look at, whatever is planned.
 #[derive(Clone, Copy, Debug)]
 struct Nodes<'a> {
@@ -102,7 +109,7 @@ impl<'a> Nodes<'a> {
 
 /// What the checks of a plan look at.
 #[derive(Clone, Copy, Debug)]
-pub struct Scene<'a> {
+pub struct CheckInput<'a> {
     /// What every configured node said.
     pub nodes: &'a [NodeObservation],
     /// The plan that is about to run.
@@ -117,7 +124,7 @@ pub struct Scene<'a> {
     pub copying: Option<&'a CopyFacts>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> CheckInput<'a> {
     /// The nodes that answered, by name.
     fn seen(&self) -> impl Iterator<Item = (&'a str, &'a NodeFacts)> {
         seen_nodes(self.nodes)
@@ -162,13 +169,8 @@ struct Notes<'a> {
 impl Notes<'_> {
     fn add(&mut self, verdict: Verdict, node: Option<&str>, saw: impl Into<String>, advice: impl Into<String>) {
         self.quiet = false;
-        self.findings.push(Finding {
-            check: self.check.to_owned(),
-            verdict,
-            node: node.map(ToOwned::to_owned),
-            saw: saw.into(),
-            advice: advice.into(),
-        });
+        let node = node.map(ToOwned::to_owned);
+        self.findings.push(Finding { node, ..Finding::new(self.check, verdict, saw, advice) });
     }
 
     fn fail(&mut self, node: &str, saw: impl Into<String>, advice: impl Into<String>) {
@@ -214,7 +216,7 @@ enum Look {
     /// The nodes alone.
     Nodes(fn(&Nodes<'_>, &mut Notes<'_>)),
     /// The plan as well.
-    Plan(fn(&Scene<'_>, &mut Notes<'_>)),
+    Plan(fn(&CheckInput<'_>, &mut Notes<'_>)),
 }
 
 const ALWAYS: &[Stage] = &[Stage::Plan, Stage::BeforeRun, Stage::BeforeNode];
@@ -247,13 +249,13 @@ const CHECKS: &[Check] = &[
 ];
 
 /// Runs the checks of a stage. Every check that holds leaves one finding as well.
-pub fn run(stage: Stage, scene: &Scene<'_>) -> Vec<Finding> {
+pub fn run(stage: Stage, input: &CheckInput<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in CHECKS.iter().filter(|check| check.stages.contains(&stage)) {
         let mut notes = Notes { check: check.name, stage, findings: &mut findings, quiet: true };
         match check.look {
-            Look::Nodes(look) => look(&Nodes { all: scene.nodes, apart: None }, &mut notes),
-            Look::Plan(look) => look(scene, &mut notes),
+            Look::Nodes(look) => look(&Nodes { all: input.nodes, apart: None }, &mut notes),
+            Look::Plan(look) => look(input, &mut notes),
         }
         if notes.quiet {
             notes.add(Verdict::Passed, None, check.holds, "");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{AHEAD, Check, Look, Notes, Scene, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 use crate::plan::AfterDrainTimeout;
 
 pub(super) const CHECK: Check = Check {
@@ -12,19 +12,19 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    let policy = &scene.plan.policy;
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let policy = &input.plan.policy;
     let stays = match (policy.close_unused, policy.after_drain_timeout) {
         (Some(unused), _) => unused,
         (None, AfterDrainTimeout::Stop) => policy.drain_timeout,
         (None, _) => return,
     };
-    if !scene.rolls() {
+    if !input.rolls() {
         return;
     }
     let seconds = stays.as_secs().max(1);
     let mut pools: BTreeMap<String, usize> = BTreeMap::new();
-    for (_, facts) in scene.seen() {
+    for (_, facts) in input.seen() {
         for one in facts.idle.iter().filter(|one| one.seconds >= seconds) {
             *pools.entry(format!("{}@{}", one.user, one.host)).or_default() += 1;
         }

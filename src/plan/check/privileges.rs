@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AHEAD, Check, Look, Notes, Scene, Stage, Verdict};
+use super::{AHEAD, Check, CheckInput, Look, Notes, Stage, Verdict};
 use crate::ddl::ast::Kind;
 use crate::plan::accounts::is_read_only;
 use crate::plan::facts::{NodeFacts, TableName};
@@ -38,19 +38,19 @@ struct MissingGrants<'a> {
     unknown: BTreeSet<(usize, &'a str, &'a str)>,
 }
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let mut found = MissingGrants::default();
-    for (name, facts) in scene.seen() {
+    for (name, facts) in input.seen() {
         if let Err(unseen) = &facts.privileges {
             notes.unseen(name, format!("The account's grants on node {name} could not be read: {}.", unseen.why), "");
             continue;
         }
-        for (privilege, why) in of_the_run(scene, facts) {
+        for (privilege, why) in of_the_run(input, facts) {
             found.require(name, facts, privilege, &Level::Everything, why);
         }
         let mut made = BTreeSet::new();
-        for statement in scene.plan.statements.iter().filter(|statement| statement.touches_cluster()) {
-            found.statement(scene, name, facts, statement, &made);
+        for statement in input.plan.statements.iter().filter(|statement| statement.touches_cluster()) {
+            found.statement(input, name, facts, statement, &made);
             made.extend(makes(statement));
         }
     }
@@ -59,7 +59,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
         // A read-only account can plan. Only running the plan needs these privileges.
         let verdict = if notes.stage == Stage::Plan { Verdict::Warned } else { Verdict::Unseen };
         // A read-only account should stay read-only.
-        let advice = match scene.seen().any(|(_, facts)| facts.account == account && is_read_only(facts)) {
+        let advice = match input.seen().any(|(_, facts)| facts.account == account && is_read_only(facts)) {
             true => "This account is read-only. Name one that may change the schema in schema.toml: change_defaults_file. `schema init \
                      --create-accounts` makes it."
                 .to_owned(),
@@ -96,7 +96,7 @@ impl<'a> MissingGrants<'a> {
 
     fn statement(
         &mut self,
-        scene: &Scene<'a>,
+        input: &CheckInput<'a>,
         node: &'a str,
         facts: &'a NodeFacts,
         statement: &'a PlannedStatement,
@@ -112,7 +112,7 @@ impl<'a> MissingGrants<'a> {
                 [] => facts.may("ALL PRIVILEGES") == Some(true),
                 any => any.iter().any(|right| may(facts, &right.privilege, &right.on)),
             };
-            if own || holds || !applies(&need.when, scene, node, facts, statement) {
+            if own || holds || !applies(&need.when, input, node, facts, statement) {
                 continue;
             }
             match (&need.unsure, need.any.first()) {
@@ -168,10 +168,10 @@ pub(in crate::plan) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
 }
 
 /// What the run does on a node besides its statements, and why.
-fn of_the_run(scene: &Scene<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
+fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
     let mut rights = Vec::new();
     let on = |name: &str| facts.global(name).is_some_and(|value| ["ON", "1"].contains(&value));
-    if scene.rolls() {
+    if input.rolls() {
         rights.push(("SUPER", " A roll switches wsrep_desync."));
         // A log that a replica reads gets the statement, unless local GTIDs are forbidden (engine::rsu).
         let forbidden = facts.global("wsrep_mode").is_some_and(|mode| mode.contains("DISALLOW_LOCAL_GTID"));
@@ -181,13 +181,13 @@ fn of_the_run(scene: &Scene<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'stat
         }
     }
     let rolled = |statement: &&PlannedStatement| statement.method == Method::Rsu;
-    if scene.plan.statements.iter().filter(rolled).any(|statement| statement.conversion_window.is_some()) {
+    if input.plan.statements.iter().filter(rolled).any(|statement| statement.conversion_window.is_some()) {
         rights.push(("REPLICATION SLAVE ADMIN", " The roll switches slave_type_conversions."));
     }
-    let closes = match scene.plan.policy.after_drain_timeout {
+    let closes = match input.plan.policy.after_drain_timeout {
         AfterDrainTimeout::Stop => false,
-        AfterDrainTimeout::CloseIdle => scene.rolls(),
-        AfterDrainTimeout::CloseAll => scene.rolls() || scene.isolates(),
+        AfterDrainTimeout::CloseIdle => input.rolls(),
+        AfterDrainTimeout::CloseAll => input.rolls() || input.isolates(),
     };
     if closes {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (after_drain_timeout)."));
@@ -205,9 +205,9 @@ fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
 }
 
 /// Whether something is needed on a node.
-fn applies(when: &When, scene: &Scene<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
+fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
     // Only the node that a client is connected to asks; in TOI that is the first one of the plan.
-    let asks = statement.method == Method::Rsu || scene.plan.nodes.first().is_none_or(|first| first == node);
+    let asks = statement.method == Method::Rsu || input.plan.nodes.first().is_none_or(|first| first == node);
     let logs = || facts.global("log_bin").is_none_or(|value| ["ON", "1"].contains(&value));
     match when {
         When::Always => true,

@@ -1,6 +1,6 @@
-//! A roll takes one node aside; if another one dies meanwhile, the rest must still be a majority by weight.
+//! A roll takes one node out of rotation; if another one dies meanwhile, the rest must still be a majority by weight.
 
-use super::{ALWAYS, Check, Look, Notes, Scene};
+use super::{ALWAYS, Check, CheckInput, Look, Notes};
 use crate::plan::stays_primary;
 
 pub(super) const CHECK: Check = Check {
@@ -10,12 +10,12 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if !scene.rolls() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if !input.rolls() {
         return;
     }
-    for (name, facts) in scene.seen() {
-        if scene.leaving.is_some_and(|leaving| leaving != name) {
+    for (name, facts) in input.seen() {
+        if input.leaving.is_some_and(|leaving| leaving != name) {
             continue;
         }
         let (Some(all), Some(own)) = (facts.cluster_weight, facts.weight) else {
@@ -33,7 +33,7 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
             );
             let advice = "Add a node or an arbitrator (garbd), or lower pc.weight of that node.";
             // A user who gives up a node in the middle of a run wants the others to have one schema again.
-            if scene.plan.without.is_empty() {
+            if input.plan.without.is_empty() {
                 notes.fail(name, saw, advice);
             } else {
                 notes.warn(name, saw, advice);

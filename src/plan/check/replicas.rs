@@ -1,6 +1,6 @@
 //! Replicas that read a node's binary log get a rolled statement when their node has its turn, or not at all.
 
-use super::{AHEAD, Check, Look, Notes, Scene};
+use super::{AHEAD, Check, CheckInput, Look, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "replicas",
@@ -9,14 +9,14 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if scene.copies().next().is_some() {
-        copied(scene, notes);
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if input.copies().next().is_some() {
+        copied(input, notes);
     }
-    if !scene.rolls() {
+    if !input.rolls() {
         return;
     }
-    for (name, facts) in scene.seen() {
+    for (name, facts) in input.seen() {
         match &facts.replicas {
             Ok(replicas) => {
                 for replica in replicas {
@@ -41,8 +41,8 @@ fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
 }
 
 /// A copy writes every row once more, and the tool waits for the cluster only.
-fn copied(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    for (name, facts) in scene.seen() {
+fn copied(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    for (name, facts) in input.seen() {
         for replica in facts.replicas.iter().flatten() {
             notes.warn(
                 name,

@@ -1,15 +1,15 @@
 //! Rows cross between old and new schema only as whole rows: smaller row images make the rules of compatibility void.
 
-use super::{ALWAYS, Check, Look, Notes, Scene};
+use super::{ALWAYS, Check, CheckInput, Look, Notes};
 
 pub(super) const CHECK: Check =
     Check { name: "row-image", holds: "Write sets carry whole rows.", stages: ALWAYS, look: Look::Plan(look) };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    if !scene.rolls() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if !input.rolls() {
         return;
     }
-    for (name, facts) in scene.seen() {
+    for (name, facts) in input.seen() {
         for (global, wanted) in [("binlog_row_image", "FULL"), ("binlog_format", "ROW")] {
             match facts.global(global) {
                 Some(value) if value.eq_ignore_ascii_case(wanted) => {}

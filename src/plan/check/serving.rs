@@ -1,7 +1,7 @@
 //! Every node takes clients' writes: a node that refuses them, or that writes without replicating, is in somebody's
 //! hands.
 
-use super::{ALWAYS, Check, Look, Notes, Scene};
+use super::{ALWAYS, Check, CheckInput, Look, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "serving",
@@ -18,8 +18,8 @@ const RULES: &[(&str, &[&str], &str)] = &[
     ("innodb_read_only", &["OFF", "0"], "it refuses writes"),
 ];
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    for (name, facts) in scene.seen() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    for (name, facts) in input.seen() {
         for (global, wanted, means) in RULES {
             // A variable that this server does not have cannot stand in the way.
             let Some(value) = facts.global(global) else { continue };

@@ -2,9 +2,8 @@
 //! different things: `innodb_instant_alter_column_allowed=never` on one node was enough to lose a column there while
 //! the client was sent OK (measured on 10.11.19).
 
-use std::collections::BTreeMap;
-
-use super::{ALWAYS, Check, Look, Notes, Scene, Verdict};
+use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
+use crate::plan::facts::{nodes_by, on_nodes};
 
 pub(super) const CHECK: Check = Check {
     name: "settings",
@@ -38,25 +37,16 @@ const EQUAL: &[&str] = &[
     "wsrep_mode",
 ];
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     for global in EQUAL {
-        let mut values: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (name, facts) in scene.seen() {
-            // A variable that no node has is no difference; one that only some have is one.
-            values.entry(facts.global(global).unwrap_or("not there")).or_default().push(name);
-        }
+        // A variable that no node has is no difference; one that only some have is one.
+        let values = nodes_by(input.nodes, |facts| facts.global(global).unwrap_or("not there").to_owned());
         if values.len() > 1 {
-            let groups: Vec<String> = values
-                .iter()
-                .map(|(value, nodes)| {
-                    let value = if value.is_empty() { "empty" } else { value };
-                    format!("{value} on {}", nodes.join(", "))
-                })
-                .collect();
+            let groups = values.iter().map(|(value, nodes)| (if value.is_empty() { "empty" } else { value }, nodes));
             notes.add(
                 Verdict::Failed,
                 None,
-                format!("{global} differs: {}.", groups.join("; ")),
+                format!("{global} differs: {}.", on_nodes(groups)),
                 "Set it to the same value on all nodes: the same statement could do different things on them.",
             );
         }

@@ -39,8 +39,8 @@ fn check(expected: Option<(&str, Verdict)>, break_it: impl FnOnce(&mut NodeObser
     break_it(&mut nodes[1]);
     let plan = rolling_plan();
     let tables = [TableName::new("app", "t")];
-    let scene = Scene { nodes: &nodes, plan: &plan, balancers: 1, tables: &tables, leaving: None, copying: None };
-    let findings = run(Stage::Plan, &scene);
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &tables, leaving: None, copying: None };
+    let findings = run(Stage::Plan, &input);
     let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict > Verdict::Passed).collect();
     match expected {
         None => assert!(bad.is_empty(), "{bad:#?}"),
@@ -124,8 +124,8 @@ fn a_member_that_nobody_named_is_found() {
         node.facts.as_mut().unwrap().cluster_size = 3;
     }
     let plan = rolling_plan();
-    let scene = Scene { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
-    let findings = run(Stage::Plan, &scene);
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+    let findings = run(Stage::Plan, &input);
     assert!(findings.iter().any(|finding| finding.check == "membership" && finding.verdict == Verdict::Failed));
 }
 
@@ -134,8 +134,8 @@ fn a_roll_without_a_balancer_needs_a_word_of_consent() {
     let nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
     let mut plan = rolling_plan();
     let verdict = |plan: &Plan| {
-        let scene = Scene { nodes: &nodes, plan, balancers: 0, tables: &[], leaving: None, copying: None };
-        worst(&run(Stage::BeforeRun, &scene))
+        let input = CheckInput { nodes: &nodes, plan, balancers: 0, tables: &[], leaving: None, copying: None };
+        worst(&run(Stage::BeforeRun, &input))
     };
     assert_eq!(verdict(&plan), Verdict::Failed);
     plan.accepted.push("no-balancer".to_owned());
@@ -150,9 +150,9 @@ fn to_run_a_plan_takes_more_than_to_look() {
     let mut nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
     nodes[2].facts.as_mut().unwrap().grants.clear();
     let plan = rolling_plan();
-    let scene = Scene { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
-    assert_eq!(worst(&run(Stage::Plan, &scene)), Verdict::Warned);
-    let findings = run(Stage::BeforeRun, &scene);
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+    assert_eq!(worst(&run(Stage::Plan, &input)), Verdict::Warned);
+    let findings = run(Stage::BeforeRun, &input);
     let missing = findings.iter().find(|finding| finding.verdict == Verdict::Unseen).unwrap();
     assert!(missing.saw.contains("n3") && missing.advice.starts_with("GRANT ALTER ON `app`.`t` TO"), "{missing:?}");
 }
@@ -185,8 +185,8 @@ fn a_copy_needs_its_tool_and_a_table_on_which_nothing_hangs() {
         leftovers: BTreeMap::new(),
     };
     let found = |copying: Option<&CopyFacts>| {
-        let scene = Scene { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying };
-        let findings = run(Stage::Plan, &scene);
+        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying };
+        let findings = run(Stage::Plan, &input);
         let worst = findings.iter().filter(|finding| finding.check.starts_with("copy-")).max_by_key(|it| it.verdict);
         worst.map(|finding| (finding.verdict, format!("{} {}", finding.saw, finding.advice))).unwrap()
     };
@@ -225,8 +225,8 @@ fn said(stage: Stage, leaving: Option<&str>, plan: &Plan, break_it: impl Fn(&mut
 
 fn of_nodes(nodes: &[NodeObservation], stage: Stage, leaving: Option<&str>, plan: &Plan) -> Vec<(Verdict, String)> {
     let tables = [TableName::new("app", "t")];
-    let scene = Scene { nodes, plan, balancers: 1, tables: &tables, leaving, copying: None };
-    let findings = run(stage, &scene).into_iter().filter(|finding| finding.verdict > Verdict::Passed);
+    let input = CheckInput { nodes, plan, balancers: 1, tables: &tables, leaving, copying: None };
+    let findings = run(stage, &input).into_iter().filter(|finding| finding.verdict > Verdict::Passed);
     findings.map(|it| (it.verdict, format!("{}: {} {}", it.check, it.saw, it.advice))).collect()
 }
 

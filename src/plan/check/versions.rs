@@ -1,13 +1,13 @@
 //! All nodes run the same server, provider and protocol: a mixed cluster is in the middle of an upgrade.
 
-use super::{ALWAYS, Check, Look, Notes, Scene};
+use super::{ALWAYS, Check, CheckInput, Look, Notes};
 
 pub(super) const CHECK: Check =
     Check { name: "versions", holds: "All nodes run the same versions.", stages: ALWAYS, look: Look::Plan(look) };
 
-fn look(scene: &Scene<'_>, notes: &mut Notes<'_>) {
-    let Some((first, reference)) = scene.seen().next() else { return };
-    for (name, facts) in scene.seen() {
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let Some((first, reference)) = input.seen().next() else { return };
+    for (name, facts) in input.seen() {
         let pairs = [
             ("server", facts.version_text.clone(), reference.version_text.clone()),
             ("provider", facts.provider_version.clone(), reference.provider_version.clone()),

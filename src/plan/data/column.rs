@@ -1,6 +1,6 @@
 //! Values that a column's new definition would refuse, cut or lose: what it held before, and holds no longer.
 
-use super::source::Source;
+use super::source::{Source, is_plain};
 use super::{DataCheck, nulls, rows_where};
 use crate::ddl::model::{BaseType, Column, ColumnType};
 use crate::sql::{quote_name, quote_text};
@@ -199,9 +199,4 @@ fn narrower_charset<'a>(old: &ColumnType, new: &'a ColumnType) -> Option<&'a str
     let same = old.charset.as_deref() == Some(charset);
     (!same && is_plain(charset) && charset != "binary" && !UNICODE.contains(&charset) && old.base.has_charset())
         .then_some(charset)
-}
-
-/// Whether a character set's name may stand in a query as it is.
-fn is_plain(charset: &str) -> bool {
-    charset.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

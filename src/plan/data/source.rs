@@ -141,9 +141,7 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
         // A NOT NULL column without default begins with zero, or with nothing.
         ColumnDefault::None => match &column.data_type.base {
             base if base.is_numeric() => Value::Constant("0".to_owned()),
-            base if base.is_text() || matches!(base, BaseType::Char | BaseType::VarChar) => {
-                Value::Constant("''".to_owned())
-            }
+            base if is_text(base) => Value::Constant("''".to_owned()),
             _ => made_later(),
         },
         ColumnDefault::Now | ColumnDefault::Expression { .. } => made_later(),
@@ -222,9 +220,8 @@ fn is_text(base: &BaseType) -> bool {
 
 /// The character set and the collation of a text type, where both are known and are plain names.
 fn text_in(data_type: &ColumnType) -> Option<(&str, &str)> {
-    let plain = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    let charset = data_type.charset.as_deref().filter(plain)?;
-    let collation = data_type.collation.as_deref().filter(plain)?;
+    let charset = data_type.charset.as_deref().filter(|name| is_plain(name))?;
+    let collation = data_type.collation.as_deref().filter(|name| is_plain(name))?;
     is_text(&data_type.base).then_some((charset, collation))
 }
 
@@ -233,4 +230,9 @@ fn converted_to(expression: &str, charset: &str, collation: &str) -> String {
     // A charset without letters has one collation, whose name is a word of the grammar.
     let order = if charset == "binary" { String::new() } else { format!(" COLLATE {collation}") };
     format!("CONVERT({expression} USING {charset}){order}")
+}
+
+/// Whether the name of a character set or a collation may stand in a query as it is.
+pub(super) fn is_plain(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

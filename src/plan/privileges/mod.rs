@@ -87,7 +87,7 @@ pub struct Need {
 
 /// What `tree`, read from `text`, takes. Names without a database lie in `database`.
 pub fn needs(tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> Vec<Need> {
-    let mut reader = Reader { words: Words::of(tree.span.of(text), dialect), database, needs: Vec::new() };
+    let mut reader = NeedsReader { words: Words::of(tree.span.of(text), dialect), database, needs: Vec::new() };
     reader.statement(tree);
     if let Some(definer) = reader.words.definer().filter(|_| has_definer(tree.kind)) {
         reader.definer(definer);
@@ -106,13 +106,13 @@ fn right(privilege: &str, on: Level) -> Right {
     Right { privilege: privilege.to_owned(), on }
 }
 
-struct Reader<'a> {
+struct NeedsReader<'a> {
     words: Words<'a>,
     database: Option<&'a str>,
     needs: Vec<Need>,
 }
 
-impl Reader<'_> {
+impl NeedsReader<'_> {
     fn statement(&mut self, tree: &Statement) {
         use Kind as K;
         let objects = &tree.objects;
@@ -154,10 +154,7 @@ impl Reader<'_> {
             | K::DropFunction
             | K::DropPackage
             | K::DropPackageBody => self.routine(tree),
-            K::CreateEvent | K::AlterEvent | K::DropEvent => {
-                let database = objects.first().and_then(|name| name.database_or(self.database)).map(ToOwned::to_owned);
-                self.need(&["EVENT"], database.map(Level::Database));
-            }
+            K::CreateEvent | K::AlterEvent | K::DropEvent => self.in_database("EVENT", objects),
             K::CreateServer | K::AlterServer | K::DropServer => {
                 self.need(&["FEDERATED ADMIN"], Some(Level::Everything))
             }
@@ -263,10 +260,7 @@ impl Reader<'_> {
 
     fn create(&mut self, objects: &[ObjectName], temporary: bool, or_replace: bool) {
         match (temporary, or_replace) {
-            (true, _) => {
-                let database = objects.first().and_then(|name| name.database_or(self.database)).map(ToOwned::to_owned);
-                self.need(&["CREATE TEMPORARY TABLES"], database.map(Level::Database));
-            }
+            (true, _) => self.in_database("CREATE TEMPORARY TABLES", objects),
             (false, true) => self.all(&["CREATE", "DROP"], objects),
             (false, false) => self.all(&["CREATE"], objects),
         }
@@ -337,8 +331,7 @@ impl Reader<'_> {
         if self.words.has("SONAME") {
             return self.need(&["INSERT"], Some(Level::Database("mysql".to_owned())));
         }
-        let database = tree.objects.first().and_then(|name| name.database_or(self.database)).map(ToOwned::to_owned);
-        self.need(&["CREATE ROUTINE"], database.map(Level::Database));
+        self.in_database("CREATE ROUTINE", &tree.objects);
         if self.words.has_in_head(&["OR", "REPLACE"]) {
             self.routine(tree);
         }
@@ -387,6 +380,12 @@ impl Reader<'_> {
             Definer::Account(account) => self.push(Need { any, when: When::NotBy(account), unsure: None }),
             Definer::NameOnly => self.unsure(any, "whether the DEFINER is a role that is in force"),
         }
+    }
+
+    /// A privilege on the database of the first object.
+    fn in_database(&mut self, privilege: &str, objects: &[ObjectName]) {
+        let database = objects.first().and_then(|name| name.database_or(self.database));
+        self.need(&[privilege], database.map(|name| Level::Database(name.to_owned())));
     }
 
     fn all(&mut self, privileges: &[&str], objects: &[ObjectName]) {

@@ -42,10 +42,7 @@ impl<'a> Words<'a> {
         let at = self.tokens.iter().take(HEAD).position(|token| token.is_word(self.text, "DEFINER"))?;
         let [equals, user, rest @ ..] = &self.tokens[at + 1..] else { return None };
         let mut rest = rest.iter();
-        if equals.kind != TokenKind::Punct(b'=') {
-            return None;
-        }
-        if ["CURRENT_USER", "CURRENT_ROLE"].iter().any(|word| user.is_word(self.text, word)) {
+        if !equals.is_punct(b'=') || user.is_any(self.text, &["CURRENT_USER", "CURRENT_ROLE"]) {
             return None;
         }
         let host = rest.next().filter(|token| token.kind == TokenKind::Variable);
@@ -53,16 +50,12 @@ impl<'a> Words<'a> {
             return Some(Definer::NameOnly);
         };
         let host = match host.chars().next() {
-            None => rest.next().map(|token| self.value(*token)).unwrap_or_default(),
+            None => rest.next().map(|token| token.unquoted(self.text, self.dialect).into_owned()).unwrap_or_default(),
             Some('`') => unquote(host, TokenKind::Quoted, self.dialect).into_owned(),
             Some('\'' | '"') => unquote(host, TokenKind::String, self.dialect).into_owned(),
             Some(_) => host.to_owned(),
         };
-        let user = self.value(*user);
+        let user = user.unquoted(self.text, self.dialect);
         Some(Definer::Account(format!("'{}'@'{}'", user.replace('\'', "''"), host.replace('\'', "''"))))
-    }
-
-    fn value(&self, token: Token) -> String {
-        unquote(token.text(self.text), token.kind, self.dialect).into_owned()
     }
 }

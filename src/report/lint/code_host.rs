@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use super::{placed_worst_first, tally};
+use super::{placed_worst_first, tally, with_advice};
 use crate::lint::{LintedFile, Severity};
 use crate::report::printable;
 
@@ -25,10 +25,7 @@ pub fn github(files: &[LintedFile]) -> String {
             let last = end.column.saturating_sub(1).max(start.column);
             let _ = write!(place, ",col={},endColumn={last}", start.column);
         }
-        let mut text = finding.message.clone();
-        if let Some(help) = finding.advice() {
-            text = format!("{text}\n{help}");
-        }
+        let text = with_advice(finding);
         let _ = writeln!(out, "::{command} {place},title={}::{}", property(finding.rule), message(&text));
     }
     out

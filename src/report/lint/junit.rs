@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Placed, placed};
+use super::{Placed, placed, with_advice};
 use crate::lint::{LintedFile, Severity};
 use crate::report::printable::is_hidden;
 
@@ -39,10 +39,7 @@ fn suite(xml: &mut String, file: &LintedFile, findings: &[&Placed], fails: &dyn 
         let finding = at.finding;
         let case = format!("{} at {}:{}", finding.rule, at.start.line, at.start.column);
         let place = format!("{}:{}:{}", at.file.path, at.start.line, at.start.column);
-        let body = match finding.advice() {
-            Some(help) => format!("{place}: {}\n{help}", finding.message),
-            None => format!("{place}: {}", finding.message),
-        };
+        let body = format!("{place}: {}", with_advice(finding));
         let _ = writeln!(xml, "    <testcase name=\"{}\" classname=\"{name}\" time=\"0\">", escape(&case));
         let _ = if !fails(at) {
             writeln!(xml, "      <system-out>{}</system-out>", escape(&body))

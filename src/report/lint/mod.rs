@@ -11,6 +11,7 @@ mod sarif;
 
 use std::collections::BTreeMap;
 
+use super::style::count;
 use crate::lint::{Finding, LintedFile, Severity, fingerprints};
 use crate::sql::{LineIndex, Position};
 
@@ -22,32 +23,15 @@ pub use junit::junit;
 pub(crate) use markdown::markdown;
 pub use sarif::sarif;
 
-/// The findings of a run and how many of each severity there are.
-fn count(files: &[LintedFile]) -> BTreeMap<Severity, usize> {
+/// `2 errors, 1 warning in 3 files`.
+fn tally(files: &[LintedFile]) -> String {
     let mut counts = BTreeMap::new();
     for finding in files.iter().flat_map(|file| &file.findings) {
         *counts.entry(finding.severity).or_insert(0) += 1;
     }
-    counts
-}
-
-/// `2 errors, 1 warning in 3 files`.
-fn tally(files: &[LintedFile]) -> String {
-    let counts = count(files);
-    let parts: Vec<String> = counts
-        .iter()
-        .rev()
-        .map(|(severity, n)| match (severity, n) {
-            (Severity::Info, 1) => "1 note".to_owned(),
-            (Severity::Info, n) => format!("{n} notes"),
-            (severity, 1) => format!("1 {severity}"),
-            (severity, n) => format!("{n} {severity}s"),
-        })
-        .collect();
-    let files = match files.len() {
-        1 => "1 file".to_owned(),
-        n => format!("{n} files"),
-    };
+    let word = |severity: Severity| if severity == Severity::Info { "note" } else { severity.word() };
+    let parts: Vec<String> = counts.into_iter().rev().map(|(severity, number)| count(number, word(severity))).collect();
+    let files = count(files.len(), "file");
     if parts.is_empty() { format!("No findings in {files}.") } else { format!("{} in {files}.", parts.join(", ")) }
 }
 
@@ -93,4 +77,12 @@ fn placed_worst_first(files: &[LintedFile]) -> Vec<Placed<'_>> {
 /// Where a rule's page stands in the project.
 fn docs(rule: &str) -> String {
     format!("docs/rules/{rule}.md")
+}
+
+/// The message of a finding, and below it the advice, where there is one.
+fn with_advice(finding: &Finding) -> String {
+    match finding.advice() {
+        Some(help) => format!("{}\n{help}", finding.message),
+        None => finding.message.clone(),
+    }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{docs, placed};
+use super::{docs, placed, with_advice};
 use crate::lint::{LintedFile, RULES, Rule, Severity};
 
 /// A log with one run: all rules with their pages, and the findings with fingerprints that survive moves.
@@ -15,10 +15,7 @@ pub fn sarif(files: &[LintedFile]) -> String {
             let mut result = json!({
                 "ruleId": finding.rule,
                 "level": level(finding.severity),
-                "message": { "text": match finding.advice() {
-                    Some(help) => format!("{}\n{help}", finding.message),
-                    None => finding.message.clone(),
-                }},
+                "message": { "text": with_advice(finding) },
                 "locations": [{
                     "physicalLocation": {
                         "artifactLocation": { "uri": uri(&at.file.path) },

@@ -88,7 +88,7 @@ fn y(value: u64, most: u64) -> f64 {
     HEIGHT - value as f64 / most.max(1) as f64 * (HEIGHT - 2.0)
 }
 
-/// The stretches of time in which the run was at work: between a stop and `resume` nothing was measured.
+/// The stretches of time in which the run was active: between a stop and `resume` nothing was measured.
 fn stretches<'a, 'b>(facts: &'a Facts<'b>) -> impl Iterator<Item = &'a [Sampled<'b>]> {
     facts.samples.chunk_by(|one, next| next.at - (one.at + one.point.1 as f64) < SILENCE)
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::Value;
 
 use super::lanes::Lane;
-use super::words::{self, Verdict as Word};
+use super::words::{self, Headline};
 use super::{Facts, escaped, prose, total};
 use crate::plan::seconds;
 use crate::report::track::{Note, Stage, Tone};
@@ -27,7 +27,7 @@ impl Facts<'_> {
         plan.statements.iter().map(|statement| statement.estimate.total_seconds).sum()
     }
 
-    pub(super) fn head(&self, word: &Word, html: &mut String) {
+    pub(super) fn head(&self, word: &Headline, html: &mut String) {
         let story = self.story;
         let _ = write!(
             html,
@@ -54,7 +54,7 @@ impl Facts<'_> {
     }
 
     /// What went wrong, where, and what to do: the first thing to read.
-    pub(super) fn trouble(&self, word: &Word, html: &mut String) {
+    pub(super) fn trouble(&self, word: &Headline, html: &mut String) {
         let left: Vec<&str> =
             self.story.summary["left"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         if word.why.is_empty() && word.next.is_none() && left.is_empty() {
@@ -88,7 +88,7 @@ impl Facts<'_> {
     }
 
     /// What the run advised last, before it stopped: without it the next command may lead into the same failure.
-    fn advice(&self, word: &Word) -> Vec<&str> {
+    fn advice(&self, word: &Headline) -> Vec<&str> {
         const FEW: usize = 3;
         if word.next.is_none() || word.class.is_empty() || word.class == "good" {
             return Vec::new();
@@ -109,10 +109,10 @@ impl Facts<'_> {
             return node.as_str();
         }
         // No process survived to record it: it is the node that something happened to last.
-        let at_work = |note: &&&Note| {
+        let active = |note: &&&Note| {
             note.tone == Tone::Bad || !matches!(note.stage, None | Some(Stage::Serving | Stage::Settling))
         };
-        self.notes.iter().rev().find(at_work)?.node.as_deref()
+        self.notes.iter().rev().find(active)?.node.as_deref()
     }
 
     pub(super) fn tiles(&self, html: &mut String) {

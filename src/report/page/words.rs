@@ -5,12 +5,13 @@ use jiff::civil::DateTime;
 use super::Story;
 use crate::plan::{Method, Plan, seconds};
 use crate::report::run::{headline, next_step};
+use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
 use crate::run::{Outcome, Place, Record, RunKind, RunState};
 use crate::upgrade::Entry;
 
 /// How the run ended, for a person.
-pub(super) struct Verdict {
+pub(super) struct Headline {
     /// `good`, `warn`, `bad` or nothing.
     pub(super) class: &'static str,
     /// Two or three words.
@@ -23,7 +24,7 @@ pub(super) struct Verdict {
 }
 
 /// Reads the ending off the story.
-pub(super) fn verdict(story: &Story) -> Verdict {
+pub(super) fn verdict(story: &Story) -> Headline {
     let outcome: Option<Outcome> = serde_json::from_value(story.summary["outcome"].clone()).ok();
     let going_on =
         if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
@@ -58,7 +59,7 @@ pub(super) fn verdict(story: &Story) -> Verdict {
     } else {
         why.to_owned()
     };
-    Verdict { class, pill, sentence, why, next }
+    Headline { class, pill, sentence, why, next }
 }
 
 /// What the run did, as a headline.
@@ -93,11 +94,6 @@ pub(super) fn method(method: Method) -> &'static str {
         Method::Rows => "rows",
         Method::Refuse => "refused",
     }
-}
-
-/// "1 statement", "3 statements".
-pub(super) fn count(number: usize, what: &str) -> String {
-    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
 /// A time since 1970 as the format says.

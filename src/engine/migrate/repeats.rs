@@ -9,7 +9,7 @@ use crate::sql::{Dialect, tokens, without_secrets};
 
 /// A schema change that an earlier command has completed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Deed {
+pub(super) struct CompletedChange {
     /// The statement.
     pub(super) sql: String,
     /// The default database that it was sent with.
@@ -22,7 +22,7 @@ pub(super) struct Deed {
     pub(super) noted: bool,
 }
 
-impl Deed {
+impl CompletedChange {
     /// What a completed run did. `for_good`: its command had its answer, and has ended by itself since.
     pub(super) fn of(plan: &Plan, for_good: bool) -> Option<Self> {
         let last = plan.statements.last()?;
@@ -50,23 +50,23 @@ fn has_limit(sql: &str, dialect: Dialect) -> bool {
 
 /// What may come again, in its order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Owed {
-    deeds: Vec<Deed>,
+pub(super) struct Repeats {
+    completed: Vec<CompletedChange>,
     /// Where the tool is, once it has sent the first of them.
     at: Option<usize>,
 }
 
-impl Owed {
+impl Repeats {
     /// One command after the other: what it has done, how many of these were noted, and how many of those before it.
-    pub(super) fn of(commands: Vec<(Vec<Deed>, usize, usize)>) -> Self {
-        let mut deeds: Vec<Deed> = Vec::new();
+    pub(super) fn of(commands: Vec<(Vec<CompletedChange>, usize, usize)>) -> Self {
+        let mut completed: Vec<CompletedChange> = Vec::new();
         for (mut done, noted, earlier) in commands {
             let noted = noted.min(done.len());
-            deeds.iter_mut().take(earlier).for_each(|deed| deed.noted = true);
-            done[..noted].iter_mut().for_each(|deed| deed.noted = true);
-            deeds.append(&mut done);
+            completed.iter_mut().take(earlier).for_each(|change| change.noted = true);
+            done[..noted].iter_mut().for_each(|change| change.noted = true);
+            completed.append(&mut done);
         }
-        Self { deeds, at: None }
+        Self { completed, at: None }
     }
 
     /// How many of them were answered.
@@ -76,28 +76,28 @@ impl Owed {
 
     /// Whether a statement is the one that comes next. What is not in the order of then is a new migration, and ends the
     /// matter.
-    pub(super) fn next(&self, sql: &str, database: Option<&str>) -> Option<(usize, &Deed)> {
+    pub(super) fn next(&self, sql: &str, database: Option<&str>) -> Option<(usize, &CompletedChange)> {
         let sql = without_secrets(sql);
-        let same = |deed: &Deed| deed.sql == sql && deed.database.as_deref() == database;
+        let same = |change: &CompletedChange| change.sql == sql && change.database.as_deref() == database;
         let from = self.at.unwrap_or_default();
         let place = match self.at {
             // A change of rows may have been small enough this time to run without being asked about, and what the tool has noted
             // it does not send again.
             Some(at) => {
-                let rest = self.deeds.iter().enumerate().skip(at);
-                let mut next = rest.skip_while(|(_, deed)| deed.may_be_left_out() && !same(deed));
-                next.next().filter(|(_, deed)| same(deed)).map(|(place, _)| place)
+                let rest = self.completed.iter().enumerate().skip(at);
+                let mut next = rest.skip_while(|(_, change)| change.may_be_left_out() && !same(change));
+                next.next().filter(|(_, change)| same(change)).map(|(place, _)| place)
             }
-            None => self.deeds.iter().position(same),
+            None => self.completed.iter().position(same),
         };
-        place.filter(|place| *place >= from).map(|place| (place, &self.deeds[place]))
+        place.filter(|place| *place >= from).map(|place| (place, &self.completed[place]))
     }
 
     /// The same for a change of rows. Nothing shows that a server would refuse it today, so that rows were written after it is
     /// only passed over while the tool repeats its statements in their order.
     pub(super) fn next_rows(&self, sql: &str, database: Option<&str>) -> Option<usize> {
-        let is_done = |deed: &Deed| !deed.runs_again && (!deed.noted || self.at.is_some());
-        self.next(sql, database).filter(|(_, deed)| is_done(deed)).map(|(place, _)| place)
+        let is_done = |change: &CompletedChange| !change.runs_again && (!change.noted || self.at.is_some());
+        self.next(sql, database).filter(|(_, change)| is_done(change)).map(|(place, _)| place)
     }
 
     /// The statement at that place was answered.
@@ -107,7 +107,7 @@ impl Owed {
 
     /// Something else was run: from here on nothing is a repetition.
     pub(super) fn end(&mut self) {
-        self.deeds.truncate(self.answered());
+        self.completed.truncate(self.answered());
     }
 }
 
@@ -115,21 +115,27 @@ impl Owed {
 mod tests {
     use super::*;
 
-    fn deeds(texts: &[&str]) -> Vec<Deed> {
+    fn completed(texts: &[&str]) -> Vec<CompletedChange> {
         texts
             .iter()
-            .map(|sql| Deed { sql: (*sql).to_owned(), database: None, of_rows: false, runs_again: false, noted: false })
+            .map(|sql| CompletedChange {
+                sql: (*sql).to_owned(),
+                database: None,
+                of_rows: false,
+                runs_again: false,
+                noted: false,
+            })
             .collect()
     }
 
     /// What of these statements is taken for a repetition.
-    fn repeated(owed: &mut Owed, texts: &[&str]) -> Vec<bool> {
+    fn repeated(repeats: &mut Repeats, texts: &[&str]) -> Vec<bool> {
         let mut found = Vec::new();
         for sql in texts {
-            let place = owed.next(sql, None).map(|(place, _)| place);
+            let place = repeats.next(sql, None).map(|(place, _)| place);
             match place {
-                Some(place) => owed.pass(place),
-                None => owed.end(),
+                Some(place) => repeats.pass(place),
+                None => repeats.end(),
             }
             found.push(place.is_some());
         }
@@ -138,8 +144,8 @@ mod tests {
 
     #[test]
     fn a_migration_that_begins_anew_is_followed_to_where_it_was_cut_off() {
-        let owed = Owed::of(vec![(deeds(&["a", "b", "c", "d"]), 2, 0)]);
-        assert!(owed.next("a", None).unwrap().1.noted && !owed.next("c", None).unwrap().1.noted);
+        let repeats = Repeats::of(vec![(completed(&["a", "b", "c", "d"]), 2, 0)]);
+        assert!(repeats.next("a", None).unwrap().1.noted && !repeats.next("c", None).unwrap().1.noted);
         for (texts, expected) in [
             (&["c", "d", "e", "a"][..], [true, true, false, false]),
             (&["b", "c", "d", "e"], [true, true, true, false]),
@@ -149,16 +155,17 @@ mod tests {
             // The first statement of all is often CREATE TABLE IF NOT EXISTS.
             (&["a", "c", "d", "e"], [true, true, true, false]),
         ] {
-            assert_eq!(repeated(&mut owed.clone(), texts), expected, "{texts:?}");
+            assert_eq!(repeated(&mut repeats.clone(), texts), expected, "{texts:?}");
         }
-        assert!(owed.next("a", Some("other")).is_none());
+        assert!(repeats.next("a", Some("other")).is_none());
     }
 
     #[test]
     fn several_commands_that_were_cut_off_are_one_history() {
-        let owed = Owed::of(vec![(deeds(&["a", "b"]), 0, 0), (deeds(&["c"]), 0, 1), (deeds(&["d"]), 9, 0)]);
-        let noted: Vec<bool> = owed.deeds.iter().map(|deed| deed.noted).collect();
+        let repeats =
+            Repeats::of(vec![(completed(&["a", "b"]), 0, 0), (completed(&["c"]), 0, 1), (completed(&["d"]), 9, 0)]);
+        let noted: Vec<bool> = repeats.completed.iter().map(|change| change.noted).collect();
         assert_eq!(noted, [true, false, false, true]);
-        assert_eq!(repeated(&mut owed.clone(), &["b", "c", "d"]), [true, true, true]);
+        assert_eq!(repeated(&mut repeats.clone(), &["b", "c", "d"]), [true, true, true]);
     }
 }
