@@ -97,6 +97,9 @@ impl Connector {
     /// A session for looking only: `sql_mode` is empty so that what a server prints depends on nothing but the schema,
     /// waiting for locks is short, and the server itself ends a query when its time is over.
     ///
+    /// DDL in TOI ends whoever reads its table, with error 1213. This session then asks again. The server must not: its own
+    /// retry of a SHOW CREATE TABLE sends a malformed packet. Measured on 10.11.19.
+    ///
     /// # Errors
     /// As [`Connector::session`].
     pub async fn observer(&self, node: &Node) -> Result<Session, ClusterError> {
@@ -106,9 +109,10 @@ impl Connector {
         session
             .query_all(&format!(
                 "SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, \
-                 max_statement_time = {seconds}"
+                 max_statement_time = {seconds}, wsrep_retry_autocommit = 0"
             ))
             .await?;
+        session.retries = 20;
         Ok(session)
     }
 

@@ -5,6 +5,9 @@ use std::fmt;
 use super::privileges::missing_grant;
 use crate::failure::{ExitCode, Failure, sentence};
 
+/// ER_LOCK_DEADLOCK: certification let another transaction win, or a statement in TOI ended it.
+pub(super) const DEADLOCK: u16 = 1213;
+
 /// Why there is no session with a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectReason {

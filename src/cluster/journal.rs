@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 pub(crate) use inner::WITHIN;
 
+use super::error::DEADLOCK;
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
 use crate::run::{RunKind, RunState};
@@ -598,8 +599,6 @@ impl Journal {
     }
 }
 
-/// ER_LOCK_DEADLOCK: certification let another transaction win, or a statement in TOI ended it.
-const DEADLOCK: u16 = 1213;
 /// The table in which each transaction of a migration leaves a mark that it has run, and how far a divided statement is.
 pub(crate) fn marks_table(database: &str) -> String {
     format!(

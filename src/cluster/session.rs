@@ -4,10 +4,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Params};
+use mysql_async::prelude::{Protocol, Queryable};
+use mysql_async::{Conn, Params, QueryResult};
 
-use super::error::server_error;
+use super::error::{DEADLOCK, server_error};
 use super::login::Login;
 use super::{ClusterError, Rows};
 use crate::sql::{ServerVersion, hex_text};
@@ -35,6 +35,8 @@ pub struct Session {
     thread_id: u32,
     version: String,
     account: String,
+    /// How often a query is sent again after DDL in TOI has ended it. Only an observer does so: it changes no rows.
+    pub(super) retries: usize,
     pub(super) login: Arc<Login>,
 }
 
@@ -47,6 +49,7 @@ impl Session {
             conn: Some(conn),
             version: String::new(),
             account: String::new(),
+            retries: 0,
             login: Arc::new(login),
         }
     }
@@ -120,24 +123,7 @@ impl Session {
     /// # Errors
     /// As there.
     pub(crate) async fn query_all_within(&mut self, sql: &str, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
-        let node = Arc::clone(&self.node);
-        self.run(Some(limit), async |conn| {
-            let mut result = conn.query_iter(sql).await?;
-            let mut sets = Vec::new();
-            while !result.is_empty() {
-                let columns: Arc<[String]> =
-                    result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
-                let rows = result.collect::<mysql_async::Row>().await?;
-                if !columns.is_empty() {
-                    let rows = rows.into_iter().map(mysql_async::Row::unwrap).collect();
-                    sets.push(Rows::new(Arc::clone(&node), columns, rows));
-                }
-            }
-            // The error of a second or later statement looks like an empty result until it is asked for.
-            result.drop_result().await?;
-            Ok(sets)
-        })
-        .await
+        self.read(sql, None, limit).await
     }
 
     /// Runs one statement that somebody else wrote. The server takes the text for one statement: where it reads quotes or comments in
@@ -171,16 +157,8 @@ impl Session {
     /// # Errors
     /// As [`Session::query`].
     pub(crate) async fn query_with(&mut self, sql: &str, values: impl Into<Params>) -> Result<Rows, ClusterError> {
-        let (node, values) = (Arc::clone(&self.node), values.into());
-        self.run(Some(self.login.timeouts.query), async |conn| {
-            let mut result = conn.exec_iter(sql, values).await?;
-            let columns: Arc<[String]> =
-                result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
-            let rows = result.collect::<mysql_async::Row>().await?;
-            result.drop_result().await?;
-            Ok(Rows::new(node, columns, rows.into_iter().map(mysql_async::Row::unwrap).collect()))
-        })
-        .await
+        let sets = self.read(sql, Some(values.into()), self.login.timeouts.query).await?;
+        Ok(sets.into_iter().next().unwrap_or_default())
     }
 
     /// Runs a statement as it stands. `None` waits as long as it takes.
@@ -206,6 +184,27 @@ impl Session {
             // Whether the good-bye arrives makes no difference to anybody.
             let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
         }
+    }
+
+    /// Runs a query, with its retries. The limit holds for all of them together.
+    async fn read(&mut self, sql: &str, values: Option<Params>, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
+        let (node, mut retries) = (Arc::clone(&self.node), self.retries);
+        self.run(Some(limit), async |conn| {
+            loop {
+                let sets = match &values {
+                    None => sets_of(conn.query_iter(sql).await, &node).await,
+                    Some(values) => sets_of(conn.exec_iter(sql, values.clone()).await, &node).await,
+                };
+                match sets {
+                    Err(mysql_async::Error::Server(error)) if error.code == DEADLOCK && retries > 0 => {
+                        retries -= 1;
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
+                    sets => return sets,
+                }
+            }
+        })
+        .await
     }
 
     async fn run<T>(
@@ -243,6 +242,25 @@ impl Session {
     fn interrupted(&self, why: String) -> ClusterError {
         ClusterError::Interrupted { node: self.node.to_string(), why }
     }
+}
+
+/// Reads an answer to its end. Statements without rows leave no entry.
+async fn sets_of(
+    answer: mysql_async::Result<QueryResult<'_, 'static, impl Protocol>>,
+    node: &Arc<str>,
+) -> mysql_async::Result<Vec<Rows>> {
+    let (mut result, mut sets) = (answer?, Vec::new());
+    while !result.is_empty() {
+        let columns: Arc<[String]> = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
+        let rows = result.collect::<mysql_async::Row>().await?;
+        if !columns.is_empty() {
+            let rows = rows.into_iter().map(mysql_async::Row::unwrap).collect();
+            sets.push(Rows::new(Arc::clone(node), columns, rows));
+        }
+    }
+    // The error of a second or later statement looks like an empty result until it is asked for.
+    result.drop_result().await?;
+    Ok(sets)
 }
 
 /// The value of a future, or `None` when it took longer than `limit`.

@@ -3,10 +3,6 @@
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
 //! many objects at once, `docs/verify.md` has the measurements behind this.
 
-use std::time::Duration;
-
-use tokio::time::sleep;
-
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
 use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::Unseen;
@@ -22,18 +18,6 @@ const CHUNK: usize = 256;
 /// # Errors
 /// When the session breaks. What a privilege hides is part of the snapshot, as unreadable.
 pub async fn snapshot(session: &mut Session, scope: &Scope) -> Result<SchemaSnapshot, ClusterError> {
-    /// DDL that reaches all nodes ends whoever reads its tables, with error 1213.
-    const TRIES: usize = 10;
-    for _ in 1..TRIES {
-        match taken(session, scope).await {
-            Err(error) if error.code() == Some(1213) => sleep(Duration::from_millis(20)).await,
-            done => return done,
-        }
-    }
-    taken(session, scope).await
-}
-
-async fn taken(session: &mut Session, scope: &Scope) -> Result<SchemaSnapshot, ClusterError> {
     let mut snapshot = SchemaSnapshot::default();
     let objects = list(session, scope, &mut snapshot).await?;
     let triggers = triggers(session, scope).await?;

@@ -1,10 +1,11 @@
 //! `schema verify` and what it rests on: each kind of object made different on one node, found, and repaired by the DDL
 //! that is printed.
 
-use galera_schema::cluster::{Connector, snapshot_all};
+use galera_schema::cluster::{Connector, snapshot, snapshot_all};
 use galera_schema::config::{ConnectionArgs, Settings};
 use galera_schema::sandbox::{Error, Node, Sandbox};
-use galera_schema::verify::{Scope, compare};
+use galera_schema::sql::TableName;
+use galera_schema::verify::{Definition, Scope, compare};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -20,6 +21,7 @@ pub fn tests() -> Vec<Trial> {
         trial("verify::accounts_are_compared_without_their_passwords", accounts_are_compared_without_their_passwords),
         trial("verify::scope_and_exit_codes", scope_and_exit_codes),
         trial("verify::a_node_that_cannot_be_read_is_no_converged_node", a_node_that_cannot_be_read),
+        trial("verify::a_table_is_read_while_others_change_it", a_table_is_read_while_others_change_it),
     ]
 }
 
@@ -238,5 +240,28 @@ async fn a_node_that_cannot_be_read() -> Result<(), Error> {
         snapshot_all(&connector, &scope).await.into_iter().map(|(node, snapshot)| (node, snapshot.unwrap())).collect();
     assert!(compare(&snapshots).is_converged());
     assert_eq!(snapshots[0].1.fingerprint(), snapshots[2].1.fingerprint());
+    Ok(())
+}
+
+/// A node that applies DDL ends the queries that read the table. Each look must still give the definition.
+async fn a_table_is_read_while_others_change_it() -> Result<(), Error> {
+    let sandbox = shared().await;
+    fresh(&sandbox).await;
+    everywhere(&sandbox, "create table d.a (id int primary key);\n").await;
+    let mut writer = sandbox.nodes()[0].connect().await?;
+    let changes = tokio::spawn(async move {
+        for round in 0..500 {
+            writer.query_drop(format!("ALTER TABLE d.a COMMENT '{round}'")).await.unwrap();
+        }
+    });
+    let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default()).unwrap();
+    let connector = Connector::open(&settings).await.unwrap();
+    let mut session = connector.observer(&connector.nodes()[1]).await.unwrap();
+    let scope = Scope { tables: vec![TableName::new("d", "a")], ..Scope::default() };
+    while !changes.is_finished() {
+        let seen = snapshot(&mut session, &scope).await.unwrap();
+        assert!(matches!(seen.objects.values().next(), Some(Definition::Known { .. })), "{seen:?}");
+    }
+    changes.await.unwrap();
     Ok(())
 }

@@ -208,11 +208,11 @@ async fn whole(cx: &mut Context<'_>, node: usize, copy: &TableCopy, names: &Name
         )));
     }
     let mut session = cx.nodes.session(node).await?;
-    // As the plan read and asked: definitions and questions depend on it.
+    // The plan wrote its queries for this mode.
     session.query_all("SET SESSION sql_mode = ''").await?;
     let settings = Settings::of(session.version()?);
-    let table = definition(&mut session, &names.full(&names.table)).await?;
-    let made = definition(&mut session, &names.full(&names.new)).await?;
+    let table = definition(cx.observer(node).await?, &names.full(&names.table)).await?;
+    let made = definition(cx.observer(node).await?, &names.full(&names.new)).await?;
     if let Some(why) = copy.misfit(&table, &made, &settings) {
         return Err(failed(format!("The copy differs from the plan: {why}.")));
     }
