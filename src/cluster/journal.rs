@@ -599,15 +599,6 @@ impl Journal {
     }
 }
 
-/// The table in which each transaction of a migration leaves a mark that it has run, and how far a divided statement is.
-pub(crate) fn marks_table(database: &str) -> String {
-    format!(
-        "CREATE TABLE IF NOT EXISTS {database}.change_mark (run varchar(40) NOT NULL, unit int unsigned NOT NULL, done tinyint NOT NULL, \
-         upto text, last text, began decimal(20, 6) NOT NULL, changed bigint unsigned NOT NULL, PRIMARY KEY (run, unit)) \
-         ENGINE=InnoDB"
-    )
-}
-
 /// Certification let another transaction win, or the server broke off a wait for a lock.
 fn is_conflict(error: &ClusterError) -> bool {
     matches!(error.code(), Some(1205 | DEADLOCK))

@@ -122,13 +122,20 @@ fn prepared(text: &str, dialect: Dialect) -> Asked {
     }
 }
 
+/// A text that was prepared, and the default database then.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PreparedText {
+    pub(super) text: String,
+    pub(super) database: Option<String>,
+}
+
 /// Texts that were prepared, and wait to be run.
 #[derive(Debug, Default)]
 pub(super) struct Prepared {
     /// By the node's number.
-    by_number: BTreeMap<u32, String>,
+    by_number: BTreeMap<u32, PreparedText>,
     /// By the name that PREPARE gave them.
-    by_name: BTreeMap<String, String>,
+    by_name: BTreeMap<String, PreparedText>,
     last: Option<u32>,
 }
 
@@ -136,7 +143,7 @@ pub(super) struct Prepared {
 const LAST: u32 = u32::MAX;
 
 impl Prepared {
-    pub(super) fn keep(&mut self, number: u32, text: String) {
+    pub(super) fn keep(&mut self, number: u32, text: PreparedText) {
         self.last = Some(number);
         self.by_number.insert(number, text);
     }
@@ -146,16 +153,16 @@ impl Prepared {
         self.last = None;
     }
 
-    pub(super) fn name(&mut self, name: String, text: String) {
+    pub(super) fn name(&mut self, name: String, text: PreparedText) {
         self.by_name.insert(name, text);
     }
 
-    pub(super) fn named(&self, name: &str) -> Option<String> {
+    pub(super) fn named(&self, name: &str) -> Option<PreparedText> {
         self.by_name.get(name).cloned()
     }
 
     /// The text after the number in a command.
-    pub(super) fn numbered(&self, command: &[u8]) -> Option<String> {
+    pub(super) fn numbered(&self, command: &[u8]) -> Option<PreparedText> {
         let number = number(command)?;
         let number = if number == LAST { self.last? } else { number };
         self.by_number.get(&number).cloned()
@@ -242,9 +249,10 @@ mod tests {
     #[test]
     fn the_last_statement_may_go_without_its_number() {
         let mut prepared = Prepared::default();
-        prepared.keep(7, "DROP TABLE t".to_owned());
+        let text = PreparedText { text: "DROP TABLE t".to_owned(), database: Some("d".to_owned()) };
+        prepared.keep(7, text.clone());
         for command in [&[0x17, 7, 0, 0, 0][..], &[0x17, 0xFF, 0xFF, 0xFF, 0xFF]] {
-            assert_eq!(prepared.numbered(command).as_deref(), Some("DROP TABLE t"));
+            assert_eq!(prepared.numbered(command).as_ref(), Some(&text));
         }
         prepared.close(&[0x19, 7, 0, 0, 0]);
         assert_eq!(prepared.numbered(&[0x17, 7, 0, 0, 0]), None);

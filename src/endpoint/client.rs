@@ -8,12 +8,12 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
-use super::asked::{Asked, Prepared, asked};
+use super::asked::{Asked, Prepared, PreparedText, asked};
 use super::lane::{LOOK, Lane, Reply};
 use super::{Change, EndpointState, Registration, Request};
 use crate::ddl::ast::ObjectName;
 use crate::plan::ONE_TRANSACTION;
-use crate::queries::Name;
+use crate::queries::{Name, SessionUse, with_row_count};
 use crate::sql::{self, Dialect, TokenKind, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
 
@@ -211,6 +211,7 @@ impl Client {
         }
         let several = self.lane.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
+        let looks_back = self.lane.lock().await.row_count.is_some() && SessionUse::of(&text, self.dialect).looks_back;
         let mut parts: Vec<(Part<'_>, Asked)> = Vec::new();
         for statement in script.statements() {
             let found = asked(statement.text, statement.dialect);
@@ -227,7 +228,7 @@ impl Client {
             )
         };
         // If several statements may not be sent at once, the node reports that itself.
-        if parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
+        if !looks_back && parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
             self.pass(message, Kind::Results).await?;
             return self.after().await;
@@ -254,30 +255,40 @@ impl Client {
 
     /// Runs one statement whose answer is read here.
     async fn run(&mut self, part: &Part<'_>, asked: Asked, number: &mut u8) -> io::Result<Reply> {
-        let command = [&[command::QUERY], part.bytes].concat();
+        let row_count = self.lane.lock().await.row_count.take().filter(|_| part.is_exact());
+        let replaced =
+            row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
+        let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
         if let Asked::Bulk(tables) = &asked {
             return self.bulk(part, tables, &command, number).await;
         }
         self.follow(part.text, &asked);
+        let mut database = None;
         let inner = match asked {
             Asked::Change(_) if !part.is_exact() => {
                 return Ok(not_exact());
             }
             Asked::Change(tables) => Some((part.text.to_owned(), tables)),
             Asked::Prepare { name, text: of } => {
-                if let Some(prepared) = self.value(&of).await? {
-                    self.prepared.name(name, prepared);
+                if let Some(text) = self.value(&of).await? {
+                    let database = self.value("DATABASE()").await?;
+                    self.prepared.name(name, PreparedText { text, database });
                 }
                 None
             }
-            Asked::Execute(name) => self.prepared.named(&name).and_then(|inner| self.as_change(inner)),
+            Asked::Execute(name) => self.prepared.named(&name).and_then(|prepared| {
+                database = prepared.database;
+                self.as_change(prepared.text)
+            }),
             Asked::ExecuteText(of) => self.value(&of).await?.and_then(|inner| self.as_change(inner)),
             _ => None,
         };
         match inner {
             // What was no UTF-8 has lost letters.
             Some((inner, _)) if inner.contains(char::REPLACEMENT_CHARACTER) => Ok(not_exact()),
-            Some((inner, tables)) if !self.is_temporary(&tables).await? => self.change(&inner, false, number).await,
+            Some((inner, tables)) if !self.is_temporary(&tables).await? => {
+                self.change_in(database, &inner, number).await
+            }
             _ => self.lane.lock().await.command(&command, Kind::Results).await,
         }
     }
@@ -371,6 +382,21 @@ impl Client {
         Ok(rows.iter().filter_map(|row| row.get(ROWS)?.as_ref()?.parse().ok()).max().unwrap_or(0))
     }
 
+    /// Has a schema change run that was prepared in this database. The server keeps that with the text, whatever USE came since.
+    async fn change_in(&mut self, database: Option<String>, text: &str, number: &mut u8) -> io::Result<Reply> {
+        let now = if database.is_some() { self.value("DATABASE()").await? } else { None };
+        let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
+            return self.change(text, false, number).await;
+        };
+        let entered = self.lane.lock().await.ask(&format!("USE {}", quote_name(&then))).await?;
+        if entered.error.is_some() {
+            return Ok(entered);
+        }
+        let reply = self.change(text, false, number).await?;
+        self.lane.lock().await.ask(&format!("USE {}", quote_name(&now))).await?;
+        Ok(reply)
+    }
+
     /// Has a change planned and run, and waits for the answer.
     async fn change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
         let closing = || Reply::refusal(1053, "08S01", "The endpoint is closing. Run the command again.");
@@ -429,7 +455,9 @@ impl Client {
             && let Some(number) = reply.bytes.get(HEAD + 1..HEAD + 5).and_then(|four| four.try_into().ok())
         {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
-            self.prepared.keep(u32::from_le_bytes(number), text);
+            let is_change = matches!(asked(&text, self.dialect), Asked::Change(_) | Asked::Bulk(_));
+            let database = if is_change { self.value("DATABASE()").await? } else { None };
+            self.prepared.keep(u32::from_le_bytes(number), PreparedText { text, database });
         } else {
             self.prepared.forget_last();
         }
@@ -437,7 +465,8 @@ impl Client {
     }
 
     async fn execute(&mut self, message: &Message) -> io::Result<()> {
-        let text = self.prepared.numbered(&message.payload);
+        let (text, database) = self.prepared.numbered(&message.payload).map(|it| (it.text, it.database)).unzip();
+        let database = database.flatten();
         let found = text.as_deref().map_or(Asked::Other, |text| asked(text, self.dialect));
         // What was no UTF-8 has lost letters.
         let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
@@ -448,10 +477,12 @@ impl Client {
             && !self.is_temporary(tables).await?
         {
             let mut number = message.next_number();
-            let reply = self.change(text, false, &mut number).await?;
+            let reply = self.change_in(database, text, &mut number).await?;
             return self.wire.send(&reply.counted_from(&mut number)).await;
         }
-        if let (Some(text), Asked::Bulk(tables), true) = (&text, &found, is_exact) {
+        if let (Some(text), Asked::Bulk(tables), true) = (&text, &found, is_exact)
+            && self.value("DATABASE()").await? == database
+        {
             let mut number = message.next_number();
             let part = Part { text, bytes: text.as_bytes() };
             let reply = self.bulk(&part, tables, &message.payload, &mut number).await?;
@@ -475,6 +506,7 @@ impl Client {
     /// Passes a command to the node, and its answer back, as they are.
     async fn pass(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
         let mut lane = self.lane.lock().await;
+        lane.row_count = None;
         lane.wire.send(&message.packets()).await?;
         let Some(mut answer) = Response::new(kind, Form { short: lane.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut lane.wire, &mut self.wire, &mut answer).await;

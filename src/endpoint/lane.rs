@@ -21,6 +21,8 @@ pub struct Lane {
     thread: u32,
     /// A question is under way. One that was dropped half-way leaves the session unusable.
     busy: bool,
+    /// What `ROW_COUNT()` would be, had the last statement run in this session.
+    pub(super) row_count: Option<u64>,
 }
 
 /// An answer that was read to its end.
@@ -58,7 +60,7 @@ impl ServerError {
 
 impl Lane {
     pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
-        Self { wire, agreed, status: 0, thread, busy: false }
+        Self { wire, agreed, status: 0, thread, busy: false, row_count: None }
     }
 
     /// The node's number for the session.
@@ -74,6 +76,13 @@ impl Lane {
     /// Whether a transaction is open, as far as the server has said.
     pub(crate) fn is_in_transaction(&self) -> bool {
         self.status & IN_TRANSACTION != 0
+    }
+
+    /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
+    pub(crate) fn changed(&mut self, changed: u64, matched: u64, id: u64) -> Reply {
+        let rows = if self.agreed.counts_found { matched } else { changed };
+        self.row_count = Some(rows);
+        Reply::changed(rows, id)
     }
 
     /// Sends one statement and reads the answer to its end.
@@ -155,11 +164,14 @@ impl Reply {
     }
 
     /// The same after so many rows were changed.
-    pub fn changed(rows: u64) -> Self {
-        let mut payload = vec![0, 0xFE];
-        payload.extend_from_slice(&rows.to_le_bytes());
-        let status_at = payload.len() + 1;
-        payload.extend_from_slice(&[0, 0, 0, 0, 0]);
+    fn changed(rows: u64, id: u64) -> Self {
+        let mut payload = vec![0];
+        for number in [rows, id] {
+            payload.push(0xFE);
+            payload.extend_from_slice(&number.to_le_bytes());
+        }
+        let status_at = payload.len();
+        payload.extend_from_slice(&[0, 0, 0, 0]);
         Self::of(&payload, Some(status_at), None)
     }
 

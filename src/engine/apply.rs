@@ -9,7 +9,7 @@ use super::journal_writer::JournalWriter;
 use super::migrate::ToolRequest;
 use super::nodes::Nodes;
 use super::open::refuse_open;
-use super::{Signals, drive};
+use super::{Signals, drive, session, watch};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{NewRun, WITHIN};
@@ -18,7 +18,7 @@ use crate::event::{Event, EventSink};
 use crate::failure::Failure;
 use crate::plan::{Method, Plan};
 use crate::report::track::legs;
-use crate::run::{Ending, FaultKind, Machine, Outcome, RunKind, RunPlan, State};
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
 
 /// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
 /// nodes becomes the one in which they are best drained. Changes nothing.
@@ -136,6 +136,7 @@ pub(super) async fn go(
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
     }
+    wind_up(&mut cx, &mut ending, machine.state().goal).await;
     let summary = json!({
         "command": command,
         "outcome": ending.outcome,
@@ -164,4 +165,23 @@ pub(super) async fn go(
     cx.report(finished);
     cx.close_sessions().await;
     ending
+}
+
+/// Runs what stands after the last statement, and takes away what the run had beside its passes. Where that fails the run stays open.
+async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
+    if ending.outcome == Outcome::Done
+        && goal != Goal::Back
+        && let Err(error) = session::finish(cx).await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.text = format!("The migration has not come to its end: {error}");
+        ending.left.push("The statements before it stay. `schema abort` ends the run.".to_owned());
+    }
+    if let Err(error) = watch::end(cx, ending.outcome.is_final()).await {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
+    } else if !ending.outcome.is_final() {
+        ending.left.extend(watch::left(cx));
+    }
+    session::close(cx, ending.outcome.is_final()).await;
 }

@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use super::active_run::ActiveRun;
 use super::migrate::ToolRequest;
 use super::nodes::Nodes;
+use super::session::SessionKeeper;
 use super::trial::AS_SENT;
+use super::watch::Watcher;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::event::{Event, Seconds};
 use crate::plan::{Plan, PlannedStatement};
@@ -20,6 +22,8 @@ pub(super) struct Context<'a> {
     /// The number of the pass that the present action belongs to.
     pub(super) pass: usize,
     pub(super) nodes: Nodes,
+    pub(super) session: SessionKeeper,
+    pub(super) watcher: Watcher,
     pub(super) request: ToolRequest,
     pub(super) seconds: Seconds,
     /// How long the last statement took that ran on one node.
@@ -30,8 +34,8 @@ pub(super) struct Context<'a> {
 
 impl<'a> Context<'a> {
     pub(super) fn new(run: ActiveRun<'a>, plan: &'a Plan, nodes: Nodes) -> Self {
-        let (request, seconds, last_ddl, measured) = Default::default();
-        Self { run, plan, pass: 0, nodes, request, seconds, last_ddl, measured }
+        let (session, watcher, request, seconds, last_ddl, measured) = Default::default();
+        Self { run, plan, pass: 0, nodes, session, watcher, request, seconds, last_ddl, measured }
     }
 
     /// Reports an event, and keeps what it says of a statement's time.
@@ -61,6 +65,27 @@ impl<'a> Context<'a> {
     /// A session for looking at a node.
     pub(super) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
         self.nodes.observer(node).await
+    }
+
+    /// The quoted name of a table in the journal's database, which is made where it is missing.
+    pub(super) async fn own_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
+        /// ER_NO_SUCH_TABLE.
+        const MISSING: u16 = 1146;
+        let table = format!("{}.{name}", self.run.writer.database());
+        match self.observer(0).await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
+            Err(error) if error.code() == Some(MISSING) => {
+                let mut session = self.nodes.session(0).await?;
+                let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
+                session.execute(&create, Some(Duration::from_secs(60))).await?;
+                session.close().await;
+                // A trigger on another node may write to it at once.
+                for node in 1..self.nodes.len() {
+                    self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+                }
+            }
+            answer => drop(answer?),
+        }
+        Ok(table)
     }
 
     /// The statements of the pass.

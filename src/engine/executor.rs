@@ -10,7 +10,7 @@ use super::method::{copy, rows, toi};
 use super::signals::Stop;
 use super::survey::{self, Surveyor};
 use super::turn::{self, Turns};
-use super::{blockers, guards, vet, window};
+use super::{blockers, guards, session, vet, watch, window};
 use crate::run::{Action, Answer, Extent, Goal, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
@@ -31,7 +31,7 @@ impl<'a> Executor<'a> {
         let Self { cx, turns, rsu, surveyor } = self;
         cx.pass = state.pass;
         if matches!(action, Action::Vet { .. } | Action::Clear)
-            && let Some(failure) = rows_in_the_way(cx, state).await
+            && let Some(failure) = before_first_node(cx, state).await
         {
             return failure;
         }
@@ -62,8 +62,12 @@ impl<'a> Executor<'a> {
                 rsu.release(cx, turns, node, stop).await
             }
             Action::Kill { node } => rsu.kill(cx, node).await,
-            Action::Clear => blockers::wait_until_clear(cx).await,
-            Action::Toi { direction } => toi::run(cx, direction).await,
+            Action::Clear => clear(cx, state).await,
+            Action::Toi { direction } => {
+                let answer = toi::run(cx, direction).await;
+                watch::lower(cx).await;
+                answer
+            }
             Action::Copy => copy::fill(cx).await,
             Action::Swap => copy::swap(cx).await,
             Action::Tidy => copy::tidy(cx).await,
@@ -72,16 +76,45 @@ impl<'a> Executor<'a> {
     }
 }
 
-/// Before the first node gets a statement, what clients have written since the changes of rows before it is brought up to date, and
-/// what its plan could not ask the rows is asked: of a roll once its triggers are there.
-async fn rows_in_the_way(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
-    let begins = state.goal == Goal::Forward && state.all_hold(0);
-    let waits = state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards.is_some());
-    if !begins || waits {
+/// Whether no node has a statement of the pass yet, and the first one is to get it.
+fn begins(state: &State) -> bool {
+    state.goal == Goal::Forward && state.all_hold(0)
+}
+
+/// Before the first node gets a statement, the steps before it run, backfills catch up with the clients, and the rows are asked what the
+/// plan could not ask them: for a roll once its triggers are there.
+async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
+    if !begins(state) {
         return None;
     }
-    match rows::change_again(cx).await {
+    if let Some(failure) = watch::begin(cx).await {
+        return Some(failure);
+    }
+    if let Some(failure) = session::before_change(cx).await {
+        return Some(failure);
+    }
+    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards.is_some()) {
+        return None;
+    }
+    match watch::catch_up(cx, false).await {
+        None if watch::has_last_moment(cx) => None,
         None => vet::late_checks(cx).await,
         failed => failed,
     }
+}
+
+/// Waits for the sessions that would block a statement. A fence goes up only after that, so that it is up for a moment.
+async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
+    let cleared = blockers::wait_until_clear(cx).await;
+    if cleared != Answer::Done || !begins(state) || !watch::has_last_moment(cx) {
+        return cleared;
+    }
+    let failure = match watch::catch_up(cx, true).await {
+        None => vet::late_checks(cx).await,
+        failed => failed,
+    };
+    if failure.is_some() {
+        watch::lower(cx).await;
+    }
+    failure.unwrap_or(cleared)
 }

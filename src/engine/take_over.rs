@@ -17,7 +17,7 @@ use super::open::refuse_open;
 use super::reporter::NoSink;
 use super::survey::Surveyor;
 use super::turn::Turns;
-use super::{Signals, Way, drive, guards, remaining, upgrade};
+use super::{Signals, Way, drive, guards, remaining, session, upgrade, watch};
 use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -172,7 +172,7 @@ async fn leave_out(
 }
 
 /// Closes a run that was ended by hand, of an upgrade as well: every node must be in rotation and Synced, and hold the
-/// same schema where that was to change. Changes nothing but the journal. `None` when no run is open.
+/// same schema where that was to change. Changes nothing but the journal and the run's own watches. `None` when no run is open.
 ///
 /// # Errors
 /// When a node is not what it should be (exit 3), or cannot be seen (exit 4).
@@ -200,8 +200,6 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
         Answer::Survey { seen, .. } => seen,
         _ => Vec::new(),
     };
-    cx.close_sessions().await;
-    let writer = cx.run.writer;
     let wrong = names.iter().zip(&seen).find_map(|(name, it)| match it {
         Seen { unreachable: Some(why), .. } => Some(why.clone()),
         Seen { busy: Some(what), .. } => Some(format!("on node {name}, {what}")),
@@ -210,7 +208,15 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
         it if it.schema != seen[0].schema => Some(format!("node {name} holds another schema than node {}", names[0])),
         _ => None,
     });
-    if let Some(wrong) = copy.or(guards).or(wrong) {
+    let mut wrong = copy.or(guards).or(wrong);
+    if wrong.is_none() {
+        // Nobody would read what its watches record.
+        wrong = watch::end(&mut cx, true).await.err().map(|error| error.to_string());
+        session::close(&mut cx, wrong.is_none()).await;
+    }
+    cx.close_sessions().await;
+    let writer = cx.run.writer;
+    if let Some(wrong) = wrong {
         let wrong = Failure::refused(sentence(format!("The run cannot be closed: {wrong}")));
         return Err(writer.leave_open(&found.run, wrong.next("schema resume")).await);
     }

@@ -51,15 +51,28 @@ pub(super) async fn evaluate(
     dialect: Dialect,
     database: Option<&str>,
 ) -> Result<Result<Rows, String>, ClusterError> {
+    match beyond_reading_here(session, sql, dialect, database).await? {
+        Some(does) => Ok(Err(does)),
+        None => Ok(Ok(session.one(sql, 2 * LIMIT).await?)),
+    }
+}
+
+/// What a text may do besides reading, on this server; `None` where it only reads.
+pub(super) async fn beyond_reading_here(
+    session: &mut Session,
+    sql: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+) -> Result<Option<String>, ClusterError> {
     if let Some(does) = beyond_reading(sql, dialect) {
-        return Ok(Err(does));
+        return Ok(Some(does));
     }
     // Views may read views.
     let mut texts = vec![(sql.to_owned(), dialect)];
     let mut seen = BTreeSet::new();
     while let Some((text, dialect)) = texts.pop() {
         if calls_stored_function(session, &text, dialect).await? {
-            return Ok(Err("calls a stored function".to_owned()));
+            return Ok(Some("calls a stored function".to_owned()));
         }
         for (home, name) in tables_read(&text, dialect, database.unwrap_or_default()) {
             if !seen.insert((home.clone(), name.clone())) {
@@ -72,12 +85,12 @@ pub(super) async fn evaluate(
                 false => beyond_reading(&definition, plain),
             };
             if let Some(does) = does {
-                return Ok(Err(format!("reads the view `{name}`, which {does}")));
+                return Ok(Some(format!("reads the view `{name}`, which {does}")));
             }
             texts.push((definition, plain));
         }
     }
-    Ok(Ok(session.one(sql, 2 * LIMIT).await?))
+    Ok(None)
 }
 
 /// What a view is defined as; `None` for what is no view.

@@ -67,9 +67,22 @@ impl Text {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Runs {
     /// These statements, in this order.
-    Statements(Vec<String>),
+    Statements(Vec<Run>),
     /// It is not known which way it belongs to: why, and what to do.
     Unclear(String),
+}
+
+/// A statement that a call, a block or a prepared text runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Run {
+    /// Its text. `None` stands at the end, where only steps are left.
+    pub sql: Option<String>,
+    /// Its default database.
+    pub database: Option<String>,
+    /// What the session runs before it, each with its default database: variables are set, and conditions are asked again.
+    pub steps: Vec<(Option<String>, String)>,
+    /// The procedures that it calls, by `database.name` in lower case: their CREATE statements, and how these are read.
+    pub procedures: BTreeMap<String, (String, Dialect)>,
 }
 
 /// A text that cannot be planned at all, and where.

@@ -4,19 +4,21 @@ use std::collections::BTreeSet;
 
 use super::alike::runs_triggers;
 use super::alternative::APPEND_MEMBERS;
+use super::backfill;
 use super::facts::{TableFacts, TableName};
-use super::meanwhile::COPIED_MEANWHILE;
 use super::{
     Amount, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Draft, Estimate, Job, Keeps, LateCheck, Method,
-    ONE_TRANSACTION, Part, PartOf, Plan, PlannedStatement, Question, ROLL_UNSAFE, Rolling, Situation, Split,
-    SplitStatement, TRIGGER_FAILS, TableGuards, copy_seconds, decide, loss, passes, roll_seconds, seconds,
+    ONE_TRANSACTION, Part, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork, Situation,
+    Split, SplitStatement, TRIGGER_FAILS, TableGuards, copy_seconds, decide, loss, passes, roll_seconds, seconds,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
 
 /// Decides on every draft.
 pub fn build(drafts: Vec<Draft>, situation: &Situation<'_>) -> Plan {
-    let statements: Vec<PlannedStatement> = drafts.into_iter().map(|draft| planned(draft, situation)).collect();
+    let watching: Vec<Draft> = drafts.iter().filter(|draft| !draft.watches.is_empty()).cloned().collect();
+    let mut statements: Vec<PlannedStatement> = drafts.into_iter().map(|draft| planned(draft, situation)).collect();
+    backfill::watches(&watching, &mut statements, situation);
     let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
     Plan {
         v: 1,
@@ -44,6 +46,9 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     let decision = verdict(&draft, size, situation);
     let estimate = price(&draft, size, decision.method, situation);
     let split = split(&draft, size, situation);
+    let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&draft, size));
+    let rows =
+        draft.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork { whole_up_to, large, ..rows });
     let mut destroys = loss::measured(draft.destroys, situation);
     if let Some(first) = destroys.first_mut() {
         first.not_kept = draft.not_kept;
@@ -64,6 +69,7 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     if decision.method != Method::Refuse {
         reasons.extend(draft.limits);
     }
+    reasons.extend(draft.seeds_ids.then(id_steps));
     if roll_is_the_matter {
         reasons.extend(draft.rolling.why);
     }
@@ -99,6 +105,8 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
             _ => draft.sql.clone(),
         },
         sql: draft.sql,
+        written: draft.written,
+        steps: draft.steps,
         session: draft.session,
         database: draft.database,
         kind: draft.kind,
@@ -131,9 +139,10 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
         new_column,
         copy,
         late_checks,
-        again: draft.meanwhile.again,
+        again: Vec::new(),
+        watches: Vec::new(),
         dependents: draft.dependents,
-        rows: draft.rows.filter(|_| decision.method == Method::Rows),
+        rows,
         idle: matches!(draft.part, Part::Session | Part::LeftOut(_)),
     }
 }
@@ -150,15 +159,37 @@ fn taken_apart(part: PartOf) -> Reason {
 pub(crate) const ROWS_UNCHECKED: &str = "rows-unchecked";
 
 /// Accepting this code lets one transaction change any number of rows.
-const LARGE_WRITE_SET: &str = "large-write-set";
+pub(crate) const LARGE_WRITE_SET: &str = "large-write-set";
 
 /// Refused for what the rows, triggers or clients have against it. Some of that can be accepted.
 fn in_the_way(obstacles: &[Reason]) -> Decision {
-    const ACCEPTABLE: &[&str] = &[ROWS_UNCHECKED, TRIGGER_FAILS, COPIED_MEANWHILE];
+    const ACCEPTABLE: &[&str] = &[ROWS_UNCHECKED, TRIGGER_FAILS];
     let codes: BTreeSet<&str> = obstacles.iter().map(|reason| reason.code.as_str()).collect();
     let all = codes.iter().all(|code| ACCEPTABLE.contains(code));
     let open = codes.into_iter().filter(|_| all).map(ToOwned::to_owned).collect();
     Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
+}
+
+/// The reason that warns of AUTO_INCREMENT on Galera.
+pub(crate) const ID_STEPS: &str = "auto-increment-steps";
+
+fn id_steps() -> Reason {
+    let text = "On Galera AUTO_INCREMENT does not go up by one: three nodes give 1, 4, 7. Name the ids in the INSERT where later \
+                statements or the application rely on them.";
+    Reason::new(ID_STEPS, text)
+}
+
+/// How many rows fit the policy as one write set. [`ONE_TRANSACTION`] of them hold the other nodes up for less than a second.
+pub(crate) fn whole_up_to(policy: &Policy) -> u64 {
+    /// Parts are hardly smaller than this.
+    const FEWEST: u64 = 1_000;
+    let millis = u64::try_from(policy.max_stall.as_millis()).unwrap_or(u64::MAX).min(1_000);
+    (ONE_TRANSACTION * millis / 1_000).max(FEWEST)
+}
+
+/// Whether a row change may change more rows than one write set should ever hold.
+fn is_large(draft: &Draft, size: Size) -> bool {
+    !draft.few && !draft.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
 }
 
 /// A statement that changes rows runs in its place, unless it would be one huge transaction.
@@ -175,12 +206,14 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     let others = draft.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
     let divided = parts.is_some() && !lopsided;
-    match size.rows.filter(|rows| *rows > ONE_TRANSACTION && !draft.fresh) {
-        Some(rows) if !divided && !draft.few && !situation.accepts(LARGE_WRITE_SET) => {
+    let work = draft.rows.as_ref().filter(|rows| rows.transaction.is_none());
+    let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
+    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !draft.fresh) {
+        Some(rows) if is_large(draft, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
             let why = match &draft.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
                 Some(why) => why,
-                None => "it stands between BEGIN and COMMIT, or beside statements that need one session",
+                None => "it stands between BEGIN and COMMIT",
             };
             let text = format!(
                 "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot be run in parts: \

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::facts::TableName;
 use super::{
-    Again, ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows,
-    TableCopy,
+    ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows,
+    SessionStep, TableCopy, WantedWatch,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::model::Table;
@@ -24,13 +24,17 @@ pub struct Draft {
     pub line: usize,
     /// 1-based, in characters.
     pub column: usize,
-    /// As it was written.
+    /// As it was written, or what stands in its place.
     pub sql: String,
+    /// The user's statement, where this one stands in its place.
+    pub written: Option<String>,
+    /// What the session of the migration runs at this place, before it.
+    pub steps: Vec<SessionStep>,
     /// How it was read. The server must read it alike.
     pub dialect: Dialect,
     /// The default database in force.
     pub database: Option<String>,
-    /// The SET statements in force.
+    /// The constant SET statements in force.
     pub session: Vec<String>,
     /// What its head says.
     pub kind: Kind,
@@ -84,8 +88,14 @@ pub struct Draft {
     pub data_checks: Vec<DataCheck>,
     /// What it asks the rows when its turn comes, because statements before it change them.
     pub late_checks: Vec<LateCheck>,
-    /// What clients write while rows are changed before it.
-    pub meanwhile: Meanwhile,
+    /// The writes of clients that are to be watched for it.
+    pub watches: Vec<WantedWatch>,
+    /// It is an INSERT that lists its rows.
+    pub lists: bool,
+    /// It only says DISABLE KEYS or ENABLE KEYS.
+    pub switches_keys: bool,
+    /// The server numbers the rows that it adds to a table which the migration has made.
+    pub seeds_ids: bool,
     /// Why a change of rows cannot be run in parts.
     pub whole: Option<String>,
     /// It works on a table that the plan has made, and that holds no row yet.
@@ -124,15 +134,6 @@ pub struct Draft {
     pub alike: Option<Alike>,
     /// The statement that it is a part of; alone, where it runs as it was written.
     pub part_of: PartOf,
-}
-
-/// What of the changes of rows before a statement concerns it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Meanwhile {
-    /// What runs again before it.
-    pub again: Vec<Again>,
-    /// The statements that copy what it takes away, and that cannot run again.
-    pub copies: Vec<usize>,
 }
 
 /// Where a statement comes from that runs in several.

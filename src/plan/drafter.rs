@@ -1,12 +1,13 @@
 //! Texts become drafts: their statements, read and judged, and not yet decided on. `build` decides.
 
 use super::input::Input;
+use super::named::routine;
 use super::read::Reader;
 use super::{Apart, Draft, Drafts, Named, Part, PartOf, Plan};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
-use crate::migration::{Direction, Migration, Runs, Text, Unreadable};
+use crate::migration::{Direction, Migration, Run, Runs, Text, Unreadable};
 use crate::sql::{self, Position, Source};
 
 /// Texts that are to be planned, and how they are read.
@@ -55,33 +56,41 @@ impl Drafter<'_> {
                 if crate::ddl::parse(statement.text, statement.dialect).kind == Kind::Unknown {
                     return Err(no_sql(&text.name, statement));
                 }
-                let runs: Vec<(&str, Option<Part>)> = match text.runs.get(&statement.offset) {
-                    None => vec![(statement.text, None)],
-                    Some(Runs::Unclear(why)) => {
-                        let reason = Reason::new("not-followed", why.clone());
-                        vec![(statement.text, Some(Part::Foreign(reason)))]
-                    }
-                    Some(Runs::Statements(runs)) if runs.is_empty() => {
-                        vec![(statement.text, Some(Part::LeftOut(CHANGES_NOTHING)))]
-                    }
-                    Some(Runs::Statements(runs)) => runs.iter().map(|sql| (sql.as_str(), None)).collect(),
-                };
                 if let Some(used) = &statement.database {
                     database = Some(used.to_string());
                 }
+                let as_written = Run { database: database.clone(), ..Run::default() };
+                let left_out = || Some(Part::LeftOut(CHANGES_NOTHING));
+                let runs: Vec<(&Run, Option<Part>)> = match text.runs.get(&statement.offset) {
+                    None => vec![(&as_written, None)],
+                    Some(Runs::Unclear(why)) => {
+                        vec![(&as_written, Some(Part::Foreign(Reason::new("not-followed", why.clone()))))]
+                    }
+                    Some(Runs::Statements(runs)) if runs.is_empty() => vec![(&as_written, left_out())],
+                    Some(Runs::Statements(runs)) => {
+                        runs.iter().map(|run| (run, if run.sql.is_none() { left_out() } else { None })).collect()
+                    }
+                };
                 for (run, known) in runs {
                     written += 1;
-                    let whole = [run.to_owned()];
+                    let whole = [run.sql.as_deref().unwrap_or(statement.text).to_owned()];
                     let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
                     for (at, part) in parts.iter().enumerate() {
+                        let steps = run.steps.iter().filter(|_| at == 0);
+                        let database = run.database.as_deref();
                         take(Input {
                             file: &text.name,
                             position: statement.position,
                             text: part,
                             dialect: statement.dialect,
-                            database: database.as_deref(),
-                            known: known.clone(),
+                            database,
+                            known: known.clone().filter(|_| at == 0),
                             part_of: PartOf { written, number: at + 1, of: parts.len() },
+                            written: Some(statement.text).filter(|written| written != part),
+                            steps: steps.map(|(database, sql)| (database.as_deref(), sql.as_str())).collect(),
+                            routine: (!run.procedures.is_empty())
+                                .then(|| routine(part, statement.dialect, database, &run.procedures))
+                                .flatten(),
                         });
                     }
                 }
@@ -135,6 +144,11 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
         // What was followed when the plan was made stands in it as its own statements.
         let followed =
             planned.idle && matches!(planned.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
+        // Its own step is made anew.
+        let before = match planned.steps.split_last() {
+            Some((last, before)) if last.sql == planned.sql => before,
+            _ => &planned.steps[..],
+        };
         take(Input {
             file: &planned.file,
             position,
@@ -143,6 +157,9 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
             database: planned.database.as_deref(),
             known: followed.then_some(Part::LeftOut(CHANGES_NOTHING)),
             part_of: PartOf { written: 0, number: 1, of: 1 },
+            written: planned.written.as_deref(),
+            steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
+            routine: planned.rows.as_ref().and_then(|rows| rows.routine.clone()),
         });
         if planned.kind == Kind::Set {
             let statement = sql::Statement { text, offset: 0, position, database: None, dialect, unfinished: false };

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::dependents::takes;
 use super::facts::TableName;
 use super::input::Input;
-use super::{Part, part, rows};
+use super::{Part, backfill, part};
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, PartitionOp, Statement};
-use crate::queries::{Change, called, change, changes};
+use crate::queries::{Name, Routine, change};
 use crate::sql::Dialect;
 
 /// What statements name: what a planner has to look up.
@@ -35,14 +35,14 @@ pub struct UnqualifiedName {
 impl Named {
     /// Adds what one statement names.
     pub(super) fn add(&mut self, input: Input<'_>, procedures: &mut Procedures) {
-        let Input { file, position, text, dialect, database, known, .. } = input;
+        let Input { file, position, text, dialect, database, known, routine, .. } = input;
         let tree = crate::ddl::parse(text, dialect);
-        let called = procedures.follow(&tree, text, dialect, database);
+        let called = routine.or(procedures.follow(&tree, text, dialect, database)).map(|routine| routine.change());
         let is_of_rows = known.is_none() && (called.is_some() || part(&tree, text, dialect) == Part::Rows);
         let (tables, unqualified) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
             Some(change) => {
                 let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
-                (rows::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
+                (backfill::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
             }
             None => (tables_of(&tree, database), unqualified(&tree, database)),
         };
@@ -56,29 +56,38 @@ impl Named {
     }
 }
 
-/// The texts of the procedures that a migration has made so far, by their whole names in lower case.
+/// The CREATE statements of procedures and how they are read, by `database.name` in lower case.
+type Definitions = BTreeMap<String, (String, Dialect)>;
+
+/// What a CALL or a block does, where it holds no DDL and calls nothing but these procedures.
+pub(crate) fn routine(text: &str, dialect: Dialect, database: Option<&str>, known: &Definitions) -> Option<Routine> {
+    let definition = |(home, name): &Name| {
+        let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
+        known.get(&name.to_lowercase()).cloned()
+    };
+    Routine::of(text, dialect, &definition)
+}
+
+/// The procedures that a migration has made so far.
 #[derive(Default)]
-pub(super) struct Procedures(BTreeMap<String, String>);
+pub(super) struct Procedures(Definitions);
 
 impl Procedures {
-    /// Follows a statement. Where it calls one of the procedures, and that one changes rows only, returns what it changes.
+    /// Follows a statement. Where it is a call or a block that holds no DDL, returns what it does.
     pub(super) fn follow(
         &mut self,
         tree: &Statement,
         text: &str,
         dialect: Dialect,
         database: Option<&str>,
-    ) -> Option<Change> {
+    ) -> Option<Routine> {
         match tree.kind {
             Kind::CreateProcedure => {
-                self.0.insert(tree.objects.first()?.qualified(database).to_ascii_lowercase(), text.to_owned());
+                let name = tree.objects.first()?.qualified(database).to_lowercase();
+                self.0.insert(name, (text.to_owned(), dialect));
                 None
             }
-            Kind::Call => {
-                let (home, name) = called(text, dialect)?;
-                let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
-                changes(self.0.get(&name.to_ascii_lowercase())?, dialect)
-            }
+            Kind::Call | Kind::Compound => routine(text, dialect, database, &self.0),
             _ => None,
         }
     }
@@ -127,8 +136,8 @@ pub(super) fn read_by(
 ) -> Option<Vec<TableName>> {
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
-    let change = change(&format!("INSERT INTO `a` {}", query.of(text)), dialect)?;
-    Some(rows::tables(&change.named, database).into_iter().filter(|name| name.table != "a").collect())
+    let change = change(&format!("INSERT INTO `filled` {}", query.of(text)), dialect)?;
+    Some(backfill::tables(change.named.get(1..)?, database))
 }
 
 /// The views, the tables of triggers and grants, and those that a new table is filled from.

@@ -1,43 +1,45 @@
 //! A statement becomes a draft: it is read, and judged on the schema that the ones before it leave.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::backfill::{self, RowHistory, Transactions};
 use super::dependents::columns;
 use super::facts::TableName;
+use super::filled::{drops_duplicates, filled_apart};
 use super::input::Input;
 use super::local::Local;
 use super::loss;
-use super::meanwhile::RowHistory;
 use super::named::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
 use super::origin::Origins;
-use super::rows::{self, Transactions};
+use super::session_state::SessionState;
 use super::temporary::in_one_session;
 use super::trace::{must_show, reaches_others, repeatable};
 use super::{
-    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Meanwhile, Parent, Part, PartOf, Rows, TableCopy,
-    alternatives, data_checks, lift_at, limits, needs, part, table_copy,
+    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, SessionStep, TableCopy,
+    WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
 };
-use crate::ddl::ast::{Assignment, Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
+use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Lookup};
 use crate::ddl::{
-    Alike, Judgement, Loss, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values,
+    Judgement, Loss, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values,
     preparation, rolling, split, way_back, without_effect,
 };
-use crate::queries::{Change, Verb, change};
-use crate::sql::{self, Dialect, Position, TokenKind};
+use crate::queries::{Change, Routine, SessionUse, Verb, change};
+use crate::sql::{Dialect, Position};
 
 impl Draft {
     /// What a row change concerns.
     fn take_rows(&mut self, change: &Change, database: Option<&str>) {
-        self.tables = rows::tables(&change.named, database);
-        self.needs = rows::needs(change, database);
-        let changed = rows::tables(&change.changed, database);
+        self.tables = backfill::tables(&change.named, database);
+        self.needs = backfill::needs(change, database);
+        let changed = backfill::tables(&change.changed, database);
         self.names.clone_from(&changed);
         self.object = changed.first().map(ToString::to_string);
         // An INSERT adds as many rows as its query reads, about.
         let adds = matches!(change.verb, Verb::Insert | Verb::Replace) && !change.lists;
         let read: Vec<TableName> = self.tables.iter().filter(|table| !changed.contains(table)).cloned().collect();
         self.weighs = Some(if adds && !read.is_empty() { read } else { changed });
+        self.lists = change.lists;
         self.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
     }
 }
@@ -70,7 +72,7 @@ struct Judged {
     /// And no statement has put rows into it.
     empty: bool,
     weighs: Option<Vec<TableName>>,
-    meanwhile: Meanwhile,
+    watches: Vec<WantedWatch>,
     data_checks: Vec<DataCheck>,
     late_checks: Vec<LateCheck>,
     destroys: Vec<(Loss, Rows)>,
@@ -81,9 +83,7 @@ pub(super) struct Reader<'c> {
     /// Where the statement that is being read comes from.
     part_of: PartOf,
     drafts: Vec<Draft>,
-    session: Vec<String>,
-    /// Those of them that only set variables of the user's own, and whether their values are computed.
-    variables: BTreeMap<String, bool>,
+    session: SessionState,
     profile: ServerProfile,
     /// As the servers have it, whatever the session sets.
     global: ServerProfile,
@@ -102,8 +102,7 @@ impl<'c> Reader<'c> {
         Self {
             part_of: PartOf { written: 0, number: 1, of: 1 },
             drafts: Vec::new(),
-            session: Vec::new(),
-            variables: BTreeMap::new(),
+            session: SessionState::default(),
             profile: profile.clone(),
             global: profile.clone(),
             local: Local::default(),
@@ -116,69 +115,50 @@ impl<'c> Reader<'c> {
         }
     }
 
-    /// The drafts. Variables that only served to put texts together are not set again before each statement.
+    /// The drafts.
     pub(super) fn end(mut self) -> Vec<Draft> {
-        rows::units(&mut self.drafts);
-        let dialect = self.profile.settings.dialect;
-        let names_one = |sql: &str| {
-            let mut tokens = sql::Lexer::new(sql, dialect);
-            tokens.any(|token| token.kind == TokenKind::Variable && !token.text(sql).starts_with("@@"))
-        };
-        // Values that were computed before the last schema change. What they read may be gone.
-        let mut outdated: BTreeSet<String> = BTreeSet::new();
-        let mut computed: Vec<String> = Vec::new();
-        for draft in &mut self.drafts {
-            let settings = draft.session.iter().filter(|sql| !self.variables.contains_key(*sql));
-            let settings_need_them = settings.into_iter().any(|sql| names_one(sql));
-            match draft.part {
-                _ if settings_need_them => {}
-                // Procedures and triggers may read variables that the text does not name.
-                Part::Rows => draft.session.retain(|sql| !outdated.contains(sql)),
-                _ if names_one(&draft.sql) => {}
-                _ => draft.session.retain(|sql| !self.variables.contains_key(sql)),
-            }
-            match draft.part {
-                Part::Session if self.variables.get(&draft.sql) == Some(&true) => {
-                    outdated.remove(&draft.sql);
-                    computed.push(draft.sql.clone());
-                }
-                Part::Change => outdated.extend(computed.drain(..)),
-                _ => {}
-            }
+        if let Some((index, reason)) = self.transactions.never_committed() {
+            self.drafts[index - 1].part = Part::Foreign(reason);
         }
+        backfill::units(&mut self.drafts);
+        backfill::locked(&mut self.drafts, self.history.today());
         self.drafts
     }
 
     /// Reads a statement.
     pub(super) fn statement(&mut self, input: Input<'_>) {
-        let Input { file, position, text, dialect, database, known, part_of } = input;
+        let Input { file, position, text, dialect, database, known, part_of, written: users, steps, routine } = input;
+        let step = |(database, sql)| self.step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
+        let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
         let tree = crate::ddl::parse(text, dialect);
         let written = Written { file, position, text, dialect, tree: &tree, database };
         self.part_of = part_of;
-        let (part, change) = self.part(written, known);
-        self.transactions.follow(&tree, text, &part, self.drafts.len() + 1);
+        let routine = routine.or(self.procedures.follow(&tree, text, dialect, database));
+        let part = known.unwrap_or_else(|| if routine.is_some() { Part::Rows } else { self.part(written) });
+        self.transactions.follow(&tree, text, dialect, &part, self.drafts.len() + 1);
         let judged = self.apply(written, &part);
         let mut draft = self.draft(written, part, judged);
+        // A query may fail, and end the migration.
+        let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
         match draft.part {
-            Part::Rows => self.follow_rows(&mut draft, change.as_ref()),
-            Part::Session => self.follow_settings(&tree, text, dialect),
+            Part::Rows => self.follow_rows(&mut draft, routine),
+            Part::Session => steps.push(self.step(&tree, text, dialect, database)),
+            Part::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
             _ => {}
         }
-        self.drafts.push(draft);
+        self.drafts.push(Draft { written: users.map(ToOwned::to_owned), steps, ..draft });
     }
 
-    /// What a statement is to the plan, and the change of rows that it makes.
-    fn part(&mut self, written: Written<'_>, known: Option<Part>) -> (Part, Option<Change>) {
-        let Written { text, dialect, tree, database, .. } = written;
-        let called = self.procedures.follow(tree, text, dialect, database);
-        let by_itself = || if called.is_some() { Part::Rows } else { part(tree, text, dialect) };
-        match known.unwrap_or_else(by_itself) {
-            Part::Rows => match self.transactions.objection(text, dialect) {
-                Some(reason) => (Part::Foreign(reason), None),
-                None => (Part::Rows, called.or_else(|| change(text, dialect))),
-            },
-            part => (part, None),
-        }
+    /// What a statement is to the plan, in the session that it meets.
+    fn part(&self, written: Written<'_>) -> Part {
+        let Written { text, dialect, tree, .. } = written;
+        let part = part(tree, text, dialect);
+        let objection = match part {
+            Part::Session => self.session.against_setting(tree, text, dialect),
+            Part::Change => self.session.against_change(text, dialect),
+            _ => None,
+        };
+        objection.map_or(part, Part::Foreign)
     }
 
     /// Runs a statement on the tables as they are at this point.
@@ -190,13 +170,11 @@ impl<'c> Reader<'c> {
         let rows = name.map_or(Rows::Unknown, |name| self.origins.of(name, database, self.catalog));
         let read = read_by(tree, text, database, dialect);
         let weighs = self.weighs(tree, database, read.as_deref());
-        let found = (*part == Part::Change && !self.changed.is_empty()).then(|| self.catalog.clone());
         let applied = self.catalog.run(tree, text, database, &self.profile);
         let judgement = self.judge(written, &applied);
-        // What runs again does so before this statement.
-        let meanwhile = match part {
-            Part::Change => self.history.schema(tree, &applied, database, found.as_ref(), self.catalog),
-            _ => Meanwhile::default(),
+        let watches = match part {
+            Part::Change => self.history.schema(self.drafts.len() + 1, tree, &applied, database, self.catalog),
+            _ => Vec::new(),
         };
         let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
         let (data_checks, late_checks) = self.questions(written, &applied, &rows, is_changed);
@@ -204,7 +182,7 @@ impl<'c> Reader<'c> {
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        Judged { applied, judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys }
+        Judged { applied, judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys }
     }
 
     /// What the server will do.
@@ -228,7 +206,7 @@ impl<'c> Reader<'c> {
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged { applied, mut judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys } =
+        let Judged { applied, mut judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys } =
             judged;
         let carried = self.local.carried(tree, text);
         judgement.execute.insert_str(0, &carried);
@@ -242,10 +220,12 @@ impl<'c> Reader<'c> {
             line: position.line,
             column: position.column,
             sql: text.to_owned(),
+            written: None,
+            steps: Vec::new(),
             dialect,
             // It may be the one that the statement makes.
             database: if is_database { None } else { database.map(ToOwned::to_owned) },
-            session: self.session.clone(),
+            session: self.session.before(text, dialect),
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
             names: tree
@@ -276,7 +256,10 @@ impl<'c> Reader<'c> {
             way_back: way_back(tree, text, &applied, database),
             data_checks,
             late_checks,
-            meanwhile,
+            watches,
+            lists: false,
+            switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
+            seeds_ids: false,
             whole: None,
             empty,
             destroys,
@@ -299,6 +282,7 @@ impl<'c> Reader<'c> {
                 .local
                 .against(tree, text)
                 .or_else(|| in_one_session(tree))
+                .or_else(|| drops_duplicates(tree, text, dialect))
                 .or_else(|| own.as_ref().map(|own| own.why.clone())),
             alike: own.and_then(|own| own.instead).or_else(|| filled_apart(tree, text, dialect)),
             filled: matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_)))),
@@ -321,7 +305,7 @@ impl<'c> Reader<'c> {
     /// What a copying tool would be asked for.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
-        let mut copy = table_copy(tree, text, database, &self.session, applied)?;
+        let mut copy = table_copy(tree, text, database, &self.session.before(text, written.dialect), applied)?;
         if let Ok(copy) = &mut copy {
             // They are asked when the statements before have run: the table is then as the statement meets it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());
@@ -331,18 +315,44 @@ impl<'c> Reader<'c> {
         Some(copy)
     }
 
-    /// Follows a change of rows, and says how it is run. `change` is `None` where it could not be read.
-    fn follow_rows(&mut self, draft: &mut Draft, change: Option<&Change>) {
-        self.history.rows(draft, change, self.catalog);
+    /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
+    fn follow_rows(&mut self, draft: &mut Draft, routine: Option<Routine>) {
         let database = draft.database.clone();
+        let database = database.as_deref();
+        let change = routine.as_ref().map(Routine::change).or_else(|| change(&draft.sql, draft.dialect));
         let divided =
-            change.map(|change| rows::divided(change, &draft.sql, draft.dialect, database.as_deref(), self.catalog));
+            change.as_ref().map(|change| backfill::divided(change, &draft.sql, draft.dialect, database, self.catalog));
         draft.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
-        draft.rows = Some(self.transactions.work(change, divided.and_then(Result::ok)));
-        if let Some(change) = change {
-            draft.take_rows(change, database.as_deref());
-            self.changed.extend(rows::tables(&change.changed, database.as_deref()));
+        let needs_session = change.as_ref().is_none_or(|change| change.needs_session);
+        match &routine {
+            Some(routine) => self.session.computes(routine.sets.clone()),
+            None if needs_session => self.session.computes(SessionUse::of(&draft.sql, draft.dialect).sets),
+            None => {}
         }
+        draft.rows = Some(RowWork {
+            parts: divided.and_then(Result::ok),
+            needs_session,
+            transaction: self.transactions.begun,
+            own_isolation: self.session.sets_isolation,
+            routine,
+            ..RowWork::default()
+        });
+        self.history.rows(draft, change.as_ref(), self.catalog);
+        if let Some(change) = &change {
+            draft.take_rows(change, database);
+            draft.seeds_ids = draft.names.iter().any(|table| self.seeds_ids(change, table));
+            self.changed.extend(backfill::tables(&change.changed, database));
+        }
+    }
+
+    /// Whether the server numbers the rows that a statement adds to a table which the migration has made.
+    fn seeds_ids(&self, change: &Change, table: &TableName) -> bool {
+        let known = |catalog: &Catalog| catalog.table(Some(&table.database), &table.table).table().cloned();
+        let is_left_out = |name: &str| change.fills.iter().all(|filled| !filled.eq_ignore_ascii_case(name));
+        !change.fills.is_empty()
+            && known(self.history.today()).is_none()
+            && known(self.catalog)
+                .is_some_and(|it| it.columns.iter().any(|it| it.auto_increment && is_left_out(&it.name)))
     }
 
     /// Whether the migration has made a trigger. It might run for each row that is filled.
@@ -382,24 +392,14 @@ impl<'c> Reader<'c> {
         (asked.collect(), Vec::new())
     }
 
-    /// Follows a statement that sets up the session for those after it.
-    fn follow_settings(&mut self, tree: &Statement, text: &str, dialect: Dialect) {
+    /// Follows a statement that runs in the session and changes no row.
+    fn step(&mut self, tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> SessionStep {
         let assignments = if let Body::Set(assignments) = &tree.body { assignments.as_slice() } else { &[] };
-        for assignment in assignments {
+        for assignment in assignments.iter().filter(|one| one.scope != Scope::User) {
             self.profile.set(&assignment.name, assignment.value.of(text));
         }
         self.local.follow(assignments, text, &self.global);
-        self.transactions.set(assignments, text, dialect);
-        if assignments.is_empty() {
-            self.transactions.read(text, dialect);
-        }
-        self.session.push(text.to_owned());
-        // A query that reads into variables has none.
-        if assignments.iter().all(|assignment| assignment.scope == Scope::User) {
-            let is_computed = |assignment: &Assignment| assignment.value.of(text).contains(['(', '@']);
-            let computed = assignments.is_empty() || assignments.iter().any(is_computed);
-            self.variables.insert(text.to_owned(), computed);
-        }
+        self.session.step(tree, text, dialect, database)
     }
 
     fn exists(&self, name: &ObjectName, database: Option<&str>) -> bool {
@@ -426,22 +426,6 @@ impl<'c> Reader<'c> {
         tables.dedup();
         Some(tables)
     }
-}
-
-/// CREATE TABLE .. SELECT as an empty table and an INSERT, which can run in parts; `None` where the table has columns of its own,
-/// and the query gives other ones.
-fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<Alike> {
-    const ENDS: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
-    let Body::CreateTable(create) = &tree.body else { return None };
-    let Some(CreateSource::Query(query)) = &create.source else { return None };
-    let asked = query.of(text);
-    let open = sql::tokens(asked, dialect).iter().any(|token| token.is_any(asked, &ENDS));
-    if open || !create.columns.is_empty() || create.if_not_exists || asked.starts_with('(') {
-        return None;
-    }
-    let table = create.table.span().of(text);
-    let statements = vec![format!("{text} LIMIT 0"), format!("INSERT INTO {table} {asked}")];
-    Some(Alike { statements, updates: false })
 }
 
 fn parts(

@@ -11,7 +11,7 @@ use crate::sql::{self, Dialect, TokenKind};
 pub enum Part {
     /// A schema change: it is judged, and runs by some method.
     Change,
-    /// It shapes the session in which the statements after it run, and is run there before each of them.
+    /// It shapes the session in which the statements after it run.
     Session,
     /// It changes rows, and runs in its place.
     Rows,
@@ -112,7 +112,7 @@ pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
         Class::Admin if MAINTENANCE.contains(&statement.kind) => Part::Change,
         Class::Session => match (&statement.kind, &statement.body) {
             (Kind::Use, _) => Part::LeftOut("The statements after it are planned with this database."),
-            (Kind::Deallocate, _) => Part::LeftOut("Statements run in other sessions here."),
+            (Kind::Deallocate, _) => Part::LeftOut("What was prepared is sent as a statement of its own."),
             (_, Body::Set(assignments))
                 if assignments.iter().all(|one| one.name == "autocommit" && one.scope == Scope::Session) =>
             {
@@ -130,7 +130,7 @@ pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
         },
         Class::Transaction if statement.kind == Kind::Transaction => of_transaction(text),
         Class::Transaction if statement.kind != Kind::Xa => Part::LeftOut(
-            "Each statement takes the locks that it needs, and no other run changes the schema meanwhile.",
+            "A lock holds on one node only. Where the statements after it rely on it, triggers keep writers out on every node.",
         ),
         Class::Dml if statement.kind == Kind::Dml => match text.get(..4) {
             Some(word) if word.eq_ignore_ascii_case("LOAD") => foreign(statement.kind),
@@ -330,9 +330,8 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
 
 fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
     let does = beyond_reading(text, dialect)?;
-    let text = format!(
-        "It {does}, and would do so in each session that the migration needs. Do it in an INSERT or UPDATE, or leave it out."
-    );
+    let text =
+        format!("It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure, or leave it out.");
     Some(Reason::new("query-refused", text))
 }
 

@@ -1,6 +1,6 @@
 //! What must not leave a plan, neither for people nor into the journal.
 
-use super::{Plan, PlannedStatement};
+use super::{Plan, PlannedStatement, Watch};
 use crate::ddl::Reason;
 use crate::ddl::ast::ClauseSummary;
 use crate::sql::{may_hold_secret, without_secrets};
@@ -13,7 +13,6 @@ impl Plan {
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
             hide(&mut statement.sql);
             hide(&mut statement.execute);
-            statement.session.iter_mut().for_each(hide);
             statement.operations.iter_mut().for_each(ClauseSummary::hide_details);
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
             if let Some(way) = &mut statement.way_back {
@@ -23,6 +22,14 @@ impl Plan {
             // How a copy is done names the clauses.
             statement.copy = None;
             statement.split = None;
+        }
+        for statement in &mut plan.statements {
+            let steps = statement.steps.iter_mut().map(|step| &mut step.sql);
+            steps
+                .chain(&mut statement.session)
+                .chain(&mut statement.written)
+                .chain(replayed(&mut statement.watches))
+                .for_each(hide);
         }
         plan.hide_basis();
         plan
@@ -50,6 +57,13 @@ impl Plan {
                 way.sql = None;
             }
         }
+        for statement in &mut plan.statements {
+            statement.written.take_if(|written| may_hold_secret(written));
+            statement.session.retain(|sql| !may_hold_secret(sql));
+            // A run that goes on from the journal stops where it needs a text that is not there.
+            let texts = statement.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
+            texts.filter(|sql| may_hold_secret(sql)).for_each(String::clear);
+        }
         plan.hide_basis();
         plan
     }
@@ -63,6 +77,12 @@ fn has_secret(statement: &PlannedStatement) -> bool {
     // What keeps a column may be made of another statement.
     let mut keeps = statement.destroys.iter().filter_map(|destroyed| destroyed.loss.keep.as_deref());
     may_hold_secret(&statement.sql) || may_hold_secret(&statement.execute) || keeps.any(may_hold_secret)
+}
+
+/// The UPDATEs that these watches replay.
+fn replayed(watches: &mut [Watch]) -> impl Iterator<Item = &mut String> {
+    let replays = watches.iter_mut().filter_map(|watch| watch.replay.as_mut());
+    replays.flat_map(|replay| &mut replay.updates).map(|update| &mut update.sql)
 }
 
 fn hide(text: &mut String) {

@@ -8,6 +8,7 @@ use crate::ddl::Reason;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
 static NO_OBSTACLES: BTreeMap<usize, Vec<Reason>> = BTreeMap::new();
+static NO_TABLES: BTreeMap<TableName, Reason> = BTreeMap::new();
 static NO_REASONS: BTreeMap<usize, Reason> = BTreeMap::new();
 
 /// Everything besides the statements that a plan rests on.
@@ -41,6 +42,8 @@ pub struct Situation<'a> {
     pub home: &'a str,
     /// By statement: why no trigger may be made on its table.
     pub unguardable: &'a BTreeMap<usize, Reason>,
+    /// By table: why no trigger may watch it.
+    pub no_triggers: &'a BTreeMap<TableName, Reason>,
 }
 
 impl<'a> Situation<'a> {
@@ -61,6 +64,7 @@ impl<'a> Situation<'a> {
             copies: false,
             home,
             unguardable: &NO_REASONS,
+            no_triggers: &NO_TABLES,
         }
     }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
-use super::{DataCheck, Need, Policy, Rates, TableCopy};
+use super::{DataCheck, Need, Policy, Rates, TableCopy, Watch};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
-use crate::queries::Parts;
+use crate::queries::{Parts, Routine};
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
 
@@ -113,7 +113,7 @@ impl From<ddl::Window> for ConversionWindow {
     }
 }
 
-/// A change of rows that runs again before a schema change, on what clients have written since.
+/// An UPDATE that sweeps a whole table, and changes only the rows that are not as it wants them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Again {
     /// The number of the statement that it repeats, the last one of several.
@@ -126,6 +126,19 @@ pub struct Again {
     /// How it is run in parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<Parts>,
+}
+
+/// A statement that runs in the session of the migration and changes no row: a SET, a query, or a check of what the plan has assumed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionStep {
+    /// The text.
+    pub sql: String,
+    /// The default database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+    /// It does the same whenever it runs, so a new session gets it again. What the others leave is saved.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub constant: bool,
 }
 
 /// A question to the rows whose answer a run has to wait for.
@@ -187,11 +200,17 @@ pub struct PlannedStatement {
     pub file: String,
     /// The 1-based line at which it begins.
     pub line: usize,
-    /// The text as it was written.
+    /// The statement: as it was written, or one that stands in its place.
     pub sql: String,
-    /// `SET` statements of the input that are in force here; they are run in the session before the statement.
+    /// The user's statement, where `sql` is one that stands in its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<String>,
+    /// The constant `SET` statements that are in force here. A session other than the migration's own runs them first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub session: Vec<String>,
+    /// What the migration's session runs at this place, before the statement. For a SET or a query that is the statement itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<SessionStep>,
     /// The default database in force at this statement, for unqualified names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
@@ -272,9 +291,12 @@ pub struct PlannedStatement {
     /// What the rows are asked right before it runs, because earlier statements of the plan change them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
-    /// Changes of rows that run again before it.
+    /// Only in stored plans of format 2: UPDATEs that were to sweep the table before it. They can damage rows, and are not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub again: Vec<Again>,
+    /// The triggers that watch the writes of clients until it has run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watches: Vec<Watch>,
     /// Views, triggers, routines and events that fail after it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependents: Vec<Dependent>,
@@ -419,7 +441,7 @@ impl Plan {
     pub(crate) fn does_the_same(&self, other: &Self) -> bool {
         let same = |(one, other): (&PlannedStatement, &PlannedStatement)| {
             (&one.sql, &one.execute, one.method) == (&other.sql, &other.execute, other.method)
-                && (&one.session, &one.database) == (&other.session, &other.database)
+                && one.database == other.database
                 && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
                 && (&one.copy, &one.way_back) == (&other.copy, &other.way_back)
         };
@@ -557,12 +579,30 @@ pub struct RowWork {
     /// It needs what an earlier statement of its session left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_session: bool,
-    /// The transaction that the file begins around it.
-    #[serde(skip)]
-    pub(super) transaction: Option<usize>,
+    /// The BEGIN of the transaction that the file has around it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transaction: Option<usize>,
+    /// So many rows fit the policy as one write set. With more it runs in parts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whole_up_to: Option<u64>,
+    /// It may change more rows than one write set should ever hold.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub large: bool,
+    /// The migration has chosen its isolation level.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_isolation: bool,
+    /// What it does, where it is a CALL or a block.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routine: Option<Routine>,
 }
 
 impl RowWork {
+    /// Whether it is a CALL or a block whose statements commit one by one, as on a plain server: it commits itself, or it is too large
+    /// for one write set.
+    pub(crate) fn commits_itself(&self) -> bool {
+        self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
+    }
+
     /// A transaction of its own for each part.
     pub(crate) fn in_parts(unit: usize, parts: Parts) -> Self {
         Self { unit, parts: Some(parts), ..Self::default() }

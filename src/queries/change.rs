@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Assignment, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
+use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
 
+use super::SessionUse;
 use super::divide::{self, Divisible, WhyNotDivisible};
 use super::syntax::{Name, name, parse, targets};
 use crate::ddl::ast::is_volatile;
-use crate::sql::{Dialect, Token, TokenKind, find_outside, spliced, text_of, tokens};
+use crate::sql::{Dialect, Token, find_outside, spliced, text_of, tokens};
 
 /// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -53,10 +54,10 @@ pub struct Change {
     pub divisible: Result<Divisible, WhyNotDivisible>,
     /// An INSERT that names its rows.
     pub lists: bool,
+    /// The list of columns of an INSERT, where it has one.
+    pub fills: Vec<String>,
     /// An UPDATE that changes no row again that it has changed: it sets columns to values that do not depend on them.
     pub settles: bool,
-    /// A value of an UPDATE depends on another column that it sets.
-    pub chains: bool,
     /// It needs what an earlier statement of its session left: a variable, the last AUTO_INCREMENT value, ...
     pub needs_session: bool,
 }
@@ -87,17 +88,18 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
             named: Vec::new(),
             divisible: Err("it sets a sequence"),
             lists: true,
+            fills: Vec::new(),
             settles: false,
-            chains: false,
-            needs_session: needs_session(sql, dialect),
+            needs_session: SessionUse::of(sql, dialect).needs_session(),
         });
     }
+    let written = sql;
     let plain = without_options(&without_sequences(sql, dialect), dialect);
     let sql = plain.as_str();
     let statement = read(sql).or_else(|| read(&joined(sql, dialect)?))?;
     let mut seen = StatementFacts::default();
     let _ = statement.visit(&mut seen);
-    let needs_session = needs_session(sql, dialect);
+    let session = SessionUse::of(sql, dialect);
     let (verb, (changed, divisible)) = match &statement {
         ast::Statement::Insert(insert) => {
             let TableObject::TableName(table) = &insert.table else { return None };
@@ -108,28 +110,36 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
         ast::Statement::Delete(delete) => (Verb::Delete, divide::delete(delete)),
         _ => return None,
     };
-    let divisible = match () {
-        () if needs_session => Err("it needs what an earlier statement left in the session, such as a variable"),
-        () if seen.counts => Err("what a row gets depends on how many came before it"),
-        () => divisible,
-    };
+    let divisible = divisible.and_then(|divisible| divide::listed(divisible, &statement, written, dialect));
     let lists = matches!(&statement, ast::Statement::Insert(insert) if lists(insert));
+    let fills = match &statement {
+        ast::Statement::Insert(insert) => insert.columns.iter().map(|column| name(column).1).collect(),
+        _ => Vec::new(),
+    };
     let update = if let ast::Statement::Update(update) = &statement { Some(update) } else { None };
-    let chains = update.is_some_and(|update| reads_set(update, &seen.tables, false));
-    let settles = update.is_some_and(|update| !reads_set(update, &seen.tables, true) && !has_volatile(update));
-    Some(Change { verb, changed, named: seen.tables, divisible, lists, settles, chains, needs_session })
+    let settles = update.is_some_and(|update| !reads_set(update, &seen.tables) && !has_volatile(update));
+    Some(Change {
+        verb,
+        changed,
+        named: seen.tables,
+        divisible,
+        lists,
+        fills,
+        settles,
+        needs_session: session.needs_session(),
+    })
 }
 
 /// Whether a value depends on more than the row, such as chance or the time.
 fn has_volatile(update: &ast::Update) -> bool {
     a_value_has(
         update,
-        &|_, expr| matches!(expr, Expr::Function(function) if is_volatile(&function.name.to_string().to_lowercase())),
+        &|expr| matches!(expr, Expr::Function(function) if is_volatile(&function.name.to_string().to_lowercase())),
     )
 }
 
-/// Whether a value depends on a column that the statement sets. `or_own`: also on the one that it is for.
-fn reads_set(update: &ast::Update, named: &[Name], or_own: bool) -> bool {
+/// Whether a value depends on a column that the statement sets.
+fn reads_set(update: &ast::Update, named: &[Name]) -> bool {
     let only = match &update.table.relation {
         TableFactor::Table { name: table, alias, .. } if update.table.joins.is_empty() => {
             Some(alias.as_ref().map_or_else(|| name(table).1, |alias| alias.name.value.clone()))
@@ -139,27 +149,27 @@ fn reads_set(update: &ast::Update, named: &[Name], or_own: bool) -> bool {
     // A table may have two names in a statement.
     let is_twice = |table: &Name| named.iter().filter(|other| other.1.eq_ignore_ascii_case(&table.1)).count() > 1;
     let one_name_each = !named.iter().any(is_twice);
-    let is_set = |own: &Assignment, of: Option<&str>, column: &str| {
-        let set = update.assignments.iter().filter(|other| or_own || !std::ptr::eq(*other, own)).flat_map(targets);
+    let is_set = |of: Option<&str>, column: &str| {
+        let set = update.assignments.iter().flat_map(targets);
         set.map(name).any(|(table, set)| {
             let apart =
                 table.as_deref().or(only.as_deref()).zip(of).is_some_and(|(table, of)| !table.eq_ignore_ascii_case(of));
             set.eq_ignore_ascii_case(column) && !(apart && one_name_each)
         })
     };
-    a_value_has(update, &|own, expr| match expr {
-        Expr::Identifier(name) => is_set(own, None, &name.value),
+    a_value_has(update, &|expr| match expr {
+        Expr::Identifier(name) => is_set(None, &name.value),
         Expr::CompoundIdentifier(names) => match names.as_slice() {
-            [.., table, column] => is_set(own, Some(&table.value), &column.value),
+            [.., table, column] => is_set(Some(&table.value), &column.value),
             _ => true,
         },
         _ => false,
     })
 }
 
-fn a_value_has(update: &ast::Update, is_so: &dyn Fn(&Assignment, &Expr) -> bool) -> bool {
+fn a_value_has(update: &ast::Update, is_so: &dyn Fn(&Expr) -> bool) -> bool {
     update.assignments.iter().any(|assignment| {
-        let visited = ast::visit_expressions(&assignment.value, |expr| match is_so(assignment, expr) {
+        let visited = ast::visit_expressions(&assignment.value, |expr| match is_so(expr) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         });
@@ -266,30 +276,32 @@ pub(super) const AGGREGATES: &[&str] = &[
 #[derive(Default)]
 struct StatementFacts {
     tables: Vec<Name>,
+    /// What WITH gives a name is no table.
+    own_names: Vec<String>,
     aggregates: bool,
-    /// What a row gets depends on how many came before it.
-    counts: bool,
 }
 
 impl Visitor for StatementFacts {
     type Break = ();
 
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
+        let named = query.with.iter().flat_map(|with| &with.cte_tables);
+        self.own_names.extend(named.map(|table| table.alias.name.value.clone()));
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<()> {
-        self.tables.push(name(relation));
+        let (database, table) = name(relation);
+        if database.is_some() || !self.own_names.iter().any(|own| own.eq_ignore_ascii_case(&table)) {
+            self.tables.push((database, table));
+        }
         ControlFlow::Continue(())
     }
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-        match expr {
-            Expr::Function(function) => {
-                let name = function.name.to_string().to_ascii_lowercase();
-                self.aggregates |= function.over.is_some() || AGGREGATES.contains(&name.as_str());
-                // RAND(5) gives each statement the same numbers.
-                let seeded = name == "rand" && function.args.to_string() != "()";
-                self.counts |= name == "rownum" || seeded;
-            }
-            Expr::Identifier(name) => self.counts |= name.value.eq_ignore_ascii_case("rownum"),
-            _ => {}
+        if let Expr::Function(function) = expr {
+            let name = function.name.to_string().to_ascii_lowercase();
+            self.aggregates |= function.over.is_some() || AGGREGATES.contains(&name.as_str());
         }
         ControlFlow::Continue(())
     }
@@ -298,16 +310,6 @@ impl Visitor for StatementFacts {
 /// Whether an INSERT names its rows itself, and no query gives them.
 fn lists(insert: &ast::Insert) -> bool {
     insert.source.as_deref().is_none_or(|source| matches!(*source.body, ast::SetExpr::Values(_)))
-}
-
-/// Whether the result depends on what the session did before.
-pub(super) fn needs_session(sql: &str, dialect: Dialect) -> bool {
-    const FUNCTIONS: &[&str] = &["LAST_INSERT_ID", "ROW_COUNT", "FOUND_ROWS", "LASTVAL"];
-    tokens(sql, dialect).iter().any(|token| match token.kind {
-        TokenKind::Variable => !token.text(sql).starts_with("@@"),
-        TokenKind::Word => token.is_any(sql, FUNCTIONS),
-        _ => false,
-    })
 }
 
 #[cfg(test)]
@@ -339,7 +341,17 @@ mod tests {
             ("DELETE a FROM t a JOIN t b ON a.n = b.n AND a.id > b.id", None),
             ("INSERT INTO t SELECT a.id, b.n FROM u a LEFT JOIN v b ON b.id = a.id", Some("u")),
             ("INSERT INTO t SELECT a.id, b.n FROM u a RIGHT JOIN v b ON b.id = a.id", None),
-            ("UPDATE t SET n = @x", None),
+            ("UPDATE t SET n = @x", Some("t")),
+            ("UPDATE t SET n = (@x := @x + 1)", None),
+            ("UPDATE t SET n = LAST_INSERT_ID()", Some("t")),
+            ("UPDATE t SET n = LAST_INSERT_ID(n + 1)", None),
+            ("INSERT INTO t (a) SELECT LAST_INSERT_ID() FROM u", None),
+            ("UPDATE t SET n = own_function(n)", None),
+            ("UPDATE t SET n = d.lower(n)", None),
+            ("UPDATE t SET n = IF(n, DEFAULT(n), DATE(NOW())), m = UUID()", Some("t")),
+            ("INSERT INTO t SELECT own_sum(a) FROM u", None),
+            ("INSERT INTO t SELECT UNIQUE a FROM u", None),
+            ("INSERT INTO t SELECT /*M! DISTINCT */ a FROM u", None),
             ("DELETE FROM t WHERE n < 5", Some("t")),
             ("DELETE FROM t ORDER BY n LIMIT 5", None),
             ("INSERT INTO t (a) SELECT a FROM u WHERE a > 3", Some("u")),

@@ -1,10 +1,24 @@
-//! Which statements may run on some of their rows and then on the others.
+//! The list of row changes that leave the same rows in parts as they do whole. What is not on it is never divided.
 //!
-//! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys.
+//! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys. So:
+//! - the statement changes one table, and has no LIMIT, ORDER BY, GROUP BY, DISTINCT, aggregate or derived table: each of these looks
+//!   at several rows at once ([`insert`], [`update`], [`delete`]);
+//! - every word of it is understood, and every function is a built-in one that looks at its arguments only ([`listed`]);
+//! - it does not read the table that it changes ([`super::Change::reads_its_own`]);
+//! - nothing moves a row from one part into another: neither the statement, nor ON UPDATE ([`super::parts`]), nor a trigger
+//!   ([`assigned_by_trigger`]);
+//! - where the first of two equal rows wins, the server reads the whole in the order of the key too ([`Divisible::in_order`]).
 
-use sqlparser::ast::{self, Delete, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
+use std::ops::ControlFlow;
 
+use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
+
+use super::SessionUse;
+use super::change::AGGREGATES;
 use super::syntax::{Name, factors, name, targets};
+use crate::ddl::ast::is_volatile;
+use crate::ddl::gives_one_value;
+use crate::sql::{Dialect, Lexer, TokenKind, tokens};
 
 /// How a statement may be divided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +29,8 @@ pub struct Divisible {
     pub shown: Option<String>,
     /// The columns that it sets: keys among them would move rows from one part to another.
     pub sets: Vec<String>,
+    /// IGNORE or REPLACE: which of two rows with one key stays depends on the order in which they are read.
+    pub in_order: bool,
 }
 
 /// Why a statement cannot be divided, as a part of a sentence.
@@ -39,8 +55,72 @@ struct JoinedTable {
 
 impl JoinedTable {
     fn divides(self, sets: Vec<String>) -> Divisible {
-        Divisible { by: self.name, shown: self.shown, sets }
+        Divisible { by: self.name, shown: self.shown, sets, in_order: false }
     }
+}
+
+/// Sees that a statement of a divisible shape holds nothing that is outside the list. `sql` is the text as it was written.
+pub(super) fn listed(
+    divisible: Divisible,
+    statement: &ast::Statement,
+    sql: &str,
+    dialect: Dialect,
+) -> Result<Divisible, WhyNotDivisible> {
+    /// The parser takes these for names of columns.
+    const MISREAD: &[&str] = &["DISTINCTROW", "ROWNUM", "UNIQUE"];
+    if Lexer::new(sql, dialect).any(|token| token.kind == TokenKind::CommentMark) {
+        return Err("it has an executable comment");
+    }
+    let tokens = tokens(sql, dialect);
+    if tokens.iter().any(|token| token.is_any(sql, MISREAD)) {
+        return Err("it has UNIQUE, DISTINCTROW or ROWNUM");
+    }
+    if tokens.iter().any(|token| token.is_word(sql, "WITH")) {
+        return Err(HOLDS_QUERY);
+    }
+    if !SessionUse::of(sql, dialect).sets.is_empty() {
+        return Err("it sets a variable");
+    }
+    let inserts = matches!(statement, ast::Statement::Insert(_));
+    let outside = ast::visit_expressions(statement, |expr| match expr {
+        Expr::Function(function) if !looks_at_its_row(function, inserts) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    if outside.is_break() {
+        return Err("it calls a function that is not built in, or whose value depends on the rows before");
+    }
+    let in_order = tokens.iter().take(3).any(|token| token.is_any(sql, &["IGNORE", "REPLACE"]));
+    Ok(Divisible { in_order, ..divisible })
+}
+
+/// Whether a function gives a row the same in a part as in the whole, or what differs by nature.
+fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
+    let [part] = function.name.0.as_slice() else { return false };
+    let Some(name) = part.as_ident().filter(|name| name.quote_style.is_none()) else { return false };
+    match name.value.to_ascii_lowercase().as_str() {
+        // RAND(5) begins anew in each statement.
+        "rand" => function.args.to_string() == "()",
+        "last_insert_id" => function.args.to_string() == "()" && !inserts,
+        "found_rows" | "lastval" | "setval" => false,
+        "default" | "row" => true,
+        // An aggregate of the statement's own query was seen before; this one stands in a subquery.
+        name => gives_one_value(name) || is_volatile(name) || AGGREGATES.contains(&name),
+    }
+}
+
+/// Whether the body of a BEFORE UPDATE trigger may give this column another value.
+pub(crate) fn assigned_by_trigger(body: &str, dialect: Dialect, column: &str) -> bool {
+    let tokens = tokens(body, dialect);
+    // It may be an OUT parameter.
+    let calls = tokens.iter().any(|token| token.is_word(body, "CALL"));
+    tokens.windows(5).any(|five| {
+        let [before, row, dot, name, after] = five else { return false };
+        let is_it = row.unquoted(body, dialect).eq_ignore_ascii_case("NEW")
+            && dot.is_punct(b'.')
+            && name.unquoted(body, dialect).eq_ignore_ascii_case(column);
+        let begins = before.is_word(body, "SET") || before.is_punct(b',');
+        is_it && (calls || before.is_word(body, "INTO") || after.is_punct(b':') || begins && after.is_punct(b'='))
+    })
 }
 
 /// How to divide an INSERT or a REPLACE. `each`: nothing in it gathers rows.
@@ -154,4 +234,23 @@ fn first_table(query: &Query) -> Option<JoinedTable> {
     let tables = joined_tables(&select.from);
     let first = tables.first().filter(|_| plain)?;
     one_of(&tables, first.shown.as_deref().unwrap_or(&first.name.1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn a_trigger_that_moves_a_row_is_seen() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        for (body, expected) in [
+            ("SET NEW.id = OLD.id + 1000", true),
+            ("BEGIN SET NEW.n = 1, new.`ID` := 2; END", true),
+            ("BEGIN CALL renumber(NEW.id); END", true),
+            ("BEGIN IF NEW.id = 1 THEN SET NEW.n = NEW.id; END IF; END", false),
+        ] {
+            assert_eq!(assigned_by_trigger(body, dialect, "id"), expected, "{body}");
+        }
+    }
 }

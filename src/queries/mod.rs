@@ -4,7 +4,6 @@
 //! Statements that define things are read by `ddl`, which knows MariaDB's own grammar. Nothing here is printed back: what
 //! is sent is the text that the user wrote, with a range of keys added at a known place.
 
-mod again;
 mod change;
 mod divide;
 mod finder;
@@ -15,18 +14,23 @@ mod plain;
 mod program;
 mod routine;
 mod syntax;
+mod update;
 mod usage;
 mod uses;
+mod variables;
 
-pub use again::{Kind, Step, Target, Targets, again};
 pub use change::{Change, Verb, change};
 pub(crate) use change::{sets_sequence, written_rows};
+pub(crate) use divide::assigned_by_trigger;
 pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
 pub use log::{Log, Seen};
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
 pub use program::Program;
-pub use routine::{called, changes};
+pub use routine::{Definitions, Routine, called};
 pub use syntax::Name;
+pub use update::UpdateShape;
 pub use usage::{Blind, Counter, Holder, Place, Usage};
 pub use uses::{Known, Reading, Thing, Use, Uses, lower, uses};
+pub use variables::SessionUse;
+pub(crate) use variables::with_row_count;

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Change;
+use super::{Change, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, Table};
-use crate::sql::{Dialect, TableName, Token, comma_separated, find_outside, quote_name, text_of, tokens};
+use crate::sql::{Dialect, TableName, find_outside, quote_name, tokens};
 
 /// How the values of a key's column are written into SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +40,12 @@ pub struct Parts {
     pub key: Vec<KeyColumn>,
     /// The bytes of the statement's condition, without WHERE. Empty: there is none, and it would stand there.
     pub condition: (usize, usize),
+    /// The server stamps the rows with its clock (ON UPDATE, system versioning), so each part has its own time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stamps: bool,
+    /// The rows depend on the order in which the statement reads them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_order: bool,
 }
 
 /// How `change`, which was read from `sql`, can be run in parts, or why it cannot. `table` is the one that divides it.
@@ -57,20 +63,38 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         let Some(column) = table.column_by_id(part.column) else {
             return Err("its primary key is not known".to_owned());
         };
-        if counted && column.data_type.base == BaseType::Timestamp {
+        let is_set = divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(&column.name));
+        let moves = change.verb == Verb::Update && column.on_update_now;
+        let kind = match kind(&column.data_type.base) {
+            Some(kind) if !is_set && !moves => kind,
             // The numbers before it are enough, as a rule each has one row.
-            break;
-        }
-        counted |= column.auto_increment;
-        if divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(&column.name)) {
-            return Err(format!("it changes the primary key of `{}`", table.name));
-        }
-        let Some(kind) = kind(&column.data_type.base) else {
-            return Err(format!("column `{}` of the primary key has the type {}", column.name, column.data_type));
+            _ if counted => break,
+            Some(_) => return Err(format!("it changes `{}` of the primary key of `{}`", column.name, table.name)),
+            None => {
+                return Err(format!("column `{}` of the primary key has the type {}", column.name, column.data_type));
+            }
         };
+        counted |= column.auto_increment;
         key.push(KeyColumn { name: column.name.clone(), kind });
     }
-    Ok(Parts { table: name, shown: divisible.shown.clone(), key, condition: condition(sql, dialect) })
+    let is_own_parent = table.foreign_keys.iter().any(|key| key.cascades() && key.parent_table == table.name);
+    if change.verb == Verb::Delete && is_own_parent {
+        return Err(format!("a foreign key of `{}` changes other rows of the same table", table.name));
+    }
+    let is_stamped = |shape: UpdateShape| {
+        let is_kept =
+            |name: &str| divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(name)) && !shape.sets.contains(name);
+        table.columns.iter().any(|column| column.on_update_now && !is_kept(&column.name.to_lowercase()))
+    };
+    let on_update = UpdateShape::of(change, sql, dialect).is_some_and(is_stamped);
+    Ok(Parts {
+        table: name,
+        shown: divisible.shown.clone(),
+        key,
+        condition: condition(sql, dialect),
+        stamps: on_update || table.versioning.is_some(),
+        in_order: divisible.in_order,
+    })
 }
 
 fn kind(base: &BaseType) -> Option<KeyKind> {
@@ -83,20 +107,6 @@ fn kind(base: &BaseType) -> Option<KeyKind> {
         // When clocks are put back, an hour of a TIMESTAMP has the same text as the one before it.
         _ => return None,
     })
-}
-
-/// The column and the value of an assignment.
-pub(super) fn sides<'a>(sql: &'a str, assignment: &[Token]) -> Option<(&'a str, &'a str)> {
-    let sign = assignment.iter().position(|token| token.is_punct(b'='))?;
-    Some((text_of(sql, &assignment[..sign])?, text_of(sql, &assignment[sign + 1..])?))
-}
-
-/// The assignments of an UPDATE, each from its name to a comma.
-pub(super) fn assignments<'a>(sql: &str, tokens: &'a [Token]) -> Option<Vec<&'a [Token]>> {
-    let ends = |token: Token| token.is_word(sql, "WHERE") || token.is_punct(b';');
-    let head = &tokens[..find_outside(tokens, ends).unwrap_or(tokens.len())];
-    let set = find_outside(head, |token| token.is_word(sql, "SET"))?;
-    Some(comma_separated(&head[set + 1..]).collect())
 }
 
 /// The statement with one more condition, at the place of the others.
@@ -126,6 +136,25 @@ impl Parts {
         narrowed(sql, self.condition, &self.range(self.shown.as_deref(), after, last))
     }
 
+    /// The statement on the rows with these keys.
+    pub(crate) fn statement_on(&self, sql: &str, keys: &[Vec<String>]) -> String {
+        narrowed(sql, self.condition, &self.one_of(self.shown.as_deref(), keys))
+    }
+
+    /// The condition for these keys. `shown` stands before the names of columns.
+    pub(crate) fn one_of(&self, shown: Option<&str>, keys: &[Vec<String>]) -> String {
+        let names = self.names(shown);
+        let one = |key: &Vec<String>| {
+            names.iter().zip(key).map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(" AND ")
+        };
+        format!("({})", keys.iter().map(one).collect::<Vec<_>>().join(" OR "))
+    }
+
+    fn names(&self, shown: Option<&str>) -> Vec<String> {
+        let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
+        self.key.iter().map(|column| format!("{shown}{}", quote_name(&column.name))).collect()
+    }
+
     /// The condition for keys over `after` and not over `last`. `shown` stands before the names of columns.
     pub fn range(&self, shown: Option<&str>, after: Option<&[String]>, last: &[String]) -> String {
         let mut range = vec![self.compare(shown, "<", last, true)];
@@ -135,8 +164,7 @@ impl Parts {
 
     /// `(a > 1) OR (a = 1 AND b > 2)`, written so that the server reads a range of the index.
     fn compare(&self, shown: Option<&str>, sign: &str, bound: &[String], or_equal: bool) -> String {
-        let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
-        let names: Vec<String> = self.key.iter().map(|column| format!("{shown}{}", quote_name(&column.name))).collect();
+        let names = self.names(shown);
         let deepest = names.len().saturating_sub(1);
         let ways: Vec<String> = (0..names.len())
             .map(|depth| {
@@ -154,15 +182,26 @@ impl Parts {
 
     /// What a query selects so that each value of the key comes back as an SQL literal.
     pub(crate) fn literals(&self) -> String {
-        let literal = |column: &KeyColumn| {
-            let name = quote_name(&column.name);
-            match column.kind {
-                KeyKind::Number => format!("CAST({name} AS CHAR)"),
-                KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
-                KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
-            }
+        self.literals_of("")
+    }
+
+    /// The same in a trigger, of the row that is written.
+    pub(crate) fn literals_of_new(&self) -> String {
+        self.literals_of("NEW.")
+    }
+
+    fn literals_of(&self, row: &str) -> String {
+        let literal = |(column, name): (&KeyColumn, String)| match column.kind {
+            KeyKind::Number => format!("CAST({name} AS CHAR)"),
+            KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
+            KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
         };
-        self.key.iter().map(literal).collect::<Vec<_>>().join(", ")
+        self.key
+            .iter()
+            .zip(self.names(None).into_iter().map(|name| format!("{row}{name}")))
+            .map(literal)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     /// The key's columns, for ORDER BY.

@@ -1,11 +1,152 @@
-//! Procedures that change rows and nothing else. Such a call runs as a whole, like any other row change.
+//! Procedures and blocks that hold no DDL. The server runs such a one as it is written, like any other row change.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
-use super::change::{Change, Verb, change, needs_session};
+use serde::{Deserialize, Serialize};
+
+use super::SessionUse;
+use super::change::{Change, Verb, change};
 use super::syntax::Name;
 use crate::ddl::ast::{Body, Class, Kind, Scope};
-use crate::sql::{self, Dialect, tokens};
+use crate::sql::{self, Dialect, TokenKind, tokens};
+
+/// Calls within calls.
+const DEEPEST: usize = 16;
+
+/// What a procedure or a block without DDL does, with all that it calls.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routine {
+    /// The tables whose rows it changes.
+    pub changed: Vec<Name>,
+    /// Every table that its row changes name.
+    pub named: Vec<Name>,
+    /// It begins or ends transactions, so it cannot run inside another one.
+    pub commits: bool,
+    /// A row change of it is no batch: it has no LIMIT, lists no rows, and is not picked out by a variable in a loop.
+    pub unbounded: bool,
+    /// The user's variables that it may set.
+    pub sets: BTreeSet<String>,
+}
+
+/// Gives the CREATE statement of a procedure, and how it is read, by database and name.
+pub type Definitions<'a> = &'a dyn Fn(&Name) -> Option<(String, Dialect)>;
+
+impl Routine {
+    /// Reads a CALL or a block. `None` where it may do anything else than read and change rows and variables: DDL, prepared
+    /// texts, settings, a call of a procedure that `definitions` does not give.
+    pub fn of(sql: &str, dialect: Dialect, definitions: Definitions<'_>) -> Option<Self> {
+        let mut routine = Self::default();
+        match crate::ddl::parse(sql, dialect).kind {
+            Kind::Call => routine.call(sql, dialect, None, definitions, 0)?,
+            Kind::Compound => routine.body(sql, dialect, None, definitions, 0)?,
+            _ => return None,
+        }
+        Some(routine)
+    }
+
+    /// The same as a change of rows.
+    pub fn change(&self) -> Change {
+        Change {
+            verb: Verb::Update,
+            changed: self.changed.clone(),
+            named: self.named.clone(),
+            divisible: Err("it is a procedure or a block. Give each of its statements a LIMIT, in a loop"),
+            lists: false,
+            fills: Vec::new(),
+            settles: false,
+            needs_session: true,
+        }
+    }
+
+    /// `home` is the database of the procedure in which the call stands.
+    fn call(
+        &mut self,
+        sql: &str,
+        dialect: Dialect,
+        home: Option<&str>,
+        definitions: Definitions<'_>,
+        depth: usize,
+    ) -> Option<()> {
+        let (database, name) = called(sql, dialect).filter(|_| depth < DEEPEST)?;
+        let name = (database.or_else(|| home.map(ToOwned::to_owned)), name);
+        // Any argument may be an OUT parameter.
+        self.sets.extend(SessionUse::of(sql, dialect).names);
+        let (create, dialect) = definitions(&name)?;
+        self.body(&create, dialect, name.0.as_deref(), definitions, depth + 1)
+    }
+
+    fn body(
+        &mut self,
+        text: &str,
+        dialect: Dialect,
+        home: Option<&str>,
+        definitions: Definitions<'_>,
+        depth: usize,
+    ) -> Option<()> {
+        /// What stored programs are made of besides SQL.
+        const OWN: &[&str] =
+            &["CLOSE", "DECLARE", "FETCH", "GET", "ITERATE", "LEAVE", "OPEN", "RESIGNAL", "RETURN", "SIGNAL"];
+        let statements = sql::body(text, dialect);
+        let names = |text: &str| -> Vec<String> {
+            let names = tokens(text, dialect).into_iter().filter(|token| token.is_name());
+            names.map(|token| token.unquoted(text, dialect).to_lowercase()).collect()
+        };
+        // Parameters stand before the first statement.
+        let head = &text[..statements.first().map_or(0, |first| first.start as usize)];
+        let mut locals: HashSet<String> = names(head).into_iter().collect();
+        self.sets.extend(SessionUse::of(text, dialect).sets);
+        let loops = tokens(text, dialect).iter().any(|word| word.is_any(text, &["LOOP", "UNTIL", "WHILE"]));
+        for statement in statements.iter().map(|span| span.of(text)) {
+            let words = tokens(statement, dialect);
+            let first = words.first()?;
+            if first.is_word(statement, "DECLARE") {
+                let more = (2..words.len()).step_by(2).take_while(|at| words[*at].is_punct(b',')).count();
+                locals.extend(names(statement).into_iter().skip(1).take(1 + more));
+            }
+            if first.is_any(statement, OWN) {
+                continue;
+            }
+            let tree = crate::ddl::parse(statement, dialect);
+            match (&tree.body, tree.kind) {
+                (Body::Set(assignments), _) => {
+                    let is_local = |name: &str| locals.contains(name) && !name.starts_with("wsrep_");
+                    if !assignments.iter().all(|one| one.scope == Scope::User || is_local(&one.name)) {
+                        return None;
+                    }
+                }
+                (_, Kind::Query) if words.iter().any(|word| word.is_any(statement, &["OUTFILE", "DUMPFILE"])) => {
+                    return None;
+                }
+                (_, Kind::Query | Kind::Do) => {}
+                (_, Kind::Transaction) => self.commits = true,
+                (_, Kind::Call) => self.call(statement, dialect, home, definitions, depth)?,
+                (_, kind) if kind.class() == Class::Dml => {
+                    let one =
+                        change(statement, dialect).or_else(|| change(&without_limit(statement, dialect)?, dialect))?;
+                    let at_home = |(database, table): Name| (database.or_else(|| home.map(ToOwned::to_owned)), table);
+                    let condition = words.iter().skip_while(|word| !word.is_word(statement, "WHERE"));
+                    let mut read = condition.filter(|word| word.is_name() || word.kind == TokenKind::Variable);
+                    let is_picked = read.any(|word| {
+                        word.kind == TokenKind::Variable
+                            || locals.contains(&word.unquoted(statement, dialect).to_lowercase())
+                    });
+                    self.unbounded |= !(one.lists || loops && is_picked || without_limit(statement, dialect).is_some());
+                    self.changed.extend(one.changed.into_iter().map(at_home));
+                    self.named.extend(one.named.into_iter().map(at_home));
+                }
+                _ => return None,
+            }
+        }
+        Some(())
+    }
+}
+
+/// What stands before the statement's own LIMIT; `None` where it has none.
+fn without_limit(sql: &str, dialect: Dialect) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let at = sql::find_outside(&tokens, |token| token.is_word(sql, "LIMIT"))?;
+    sql::text_of(sql, &tokens[..at]).map(ToOwned::to_owned)
+}
 
 /// The procedure that `CALL name(..)` names.
 pub fn called(sql: &str, dialect: Dialect) -> Option<Name> {
@@ -20,85 +161,64 @@ pub fn called(sql: &str, dialect: Dialect) -> Option<Name> {
     }
 }
 
-/// What a procedure changes, by the CREATE PROCEDURE statement that makes it; `None` where it does anything else than to read and
-/// change rows: definitions, prepared texts, transactions, settings and other calls.
-pub fn changes(create: &str, dialect: Dialect) -> Option<Change> {
-    /// What stored programs are made of besides SQL.
-    const OWN: &[&str] = &["DECLARE", "OPEN", "FETCH", "CLOSE", "LEAVE", "ITERATE", "SIGNAL", "RESIGNAL"];
-    let statements = sql::body(create, dialect);
-    let mut locals = HashSet::new();
-    let mut all = Change {
-        verb: Verb::Update,
-        changed: Vec::new(),
-        named: Vec::new(),
-        divisible: Err("it is a procedure"),
-        lists: false,
-        settles: false,
-        chains: true,
-        needs_session: needs_session(create, dialect),
-    };
-    for statement in statements.iter().map(|span| span.of(create)) {
-        let words = tokens(statement, dialect);
-        let first = words.first()?;
-        if first.is_word(statement, "DECLARE") {
-            let names = words.iter().filter(|token| token.is_name());
-            locals.extend(names.map(|token| token.unquoted(statement, dialect).to_lowercase()));
-        }
-        if first.is_any(statement, OWN) {
-            continue;
-        }
-        let tree = crate::ddl::parse(statement, dialect);
-        match (&tree.body, tree.kind) {
-            (Body::Set(assignments), _) => {
-                let own = |name: &str| locals.contains(&name.to_lowercase());
-                if !assignments.iter().all(|one| one.scope == Scope::User || own(&one.name)) {
-                    return None;
-                }
-            }
-            (_, Kind::Query) => {}
-            (_, kind) if kind.class() == Class::Dml => {
-                let one = change(statement, dialect)?;
-                all.changed.extend(one.changed);
-                all.named.extend(one.named);
-            }
-            _ => return None,
-        }
-    }
-    (!all.changed.is_empty()).then_some(all)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::sql::ServerVersion;
 
+    fn of(body: &str) -> Option<Routine> {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let definitions = |(_, name): &Name| {
+            let body = match name.as_str() {
+                "p" => body,
+                "inner" => "DELETE FROM w;",
+                _ => return None,
+            };
+            Some((format!("CREATE PROCEDURE p(IN a INT) BEGIN DECLARE i INT DEFAULT 0; {body} END"), dialect))
+        };
+        Routine::of("CALL p(1)", dialect, &definitions)
+    }
+
     #[test]
     fn only_rows_are_changed() {
-        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
-        let of = |body: &str| {
-            let create = format!("CREATE PROCEDURE p(IN a INT) BEGIN DECLARE i INT DEFAULT 0; {body} END");
-            changes(&create, dialect).map(|change| change.changed.into_iter().map(|(_, name)| name).collect::<Vec<_>>())
-        };
-        let found = |names: &[&str]| Some(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
         for (body, expected) in [
             (
                 "DECLARE c CURSOR FOR SELECT id FROM t; OPEN c; l: LOOP FETCH c INTO i; IF i > 3 THEN LEAVE l; END IF; \
                  UPDATE t SET n = i WHERE id = i; END LOOP; CLOSE c;",
-                found(&["t"]),
+                Some("t"),
             ),
             (
                 "WHILE i < 10 DO INSERT INTO u VALUES (i); SET i = i + 1; DELETE FROM v WHERE id = i; END WHILE;",
-                found(&["u", "v"]),
+                Some("u v"),
             ),
-            ("SET @x = 1; UPDATE t SET n = @x;", found(&["t"])),
+            ("SET @x = 1, a = 2; UPDATE t SET n = @x;", Some("t")),
+            ("UPDATE t SET n = 1; CALL `inner`();", Some("t w")),
+            ("SELECT 1;", Some("")),
             ("UPDATE t SET n = 1; ALTER TABLE t ADD m INT;", None),
-            ("UPDATE t SET n = 1; COMMIT;", None),
             ("UPDATE t SET n = 1; CALL q();", None),
+            ("CALL p(2);", None),
             ("SET sql_log_bin = 0; UPDATE t SET n = 1;", None),
             ("UPDATE t SET n = 1; EXECUTE IMMEDIATE 'DROP TABLE t';", None),
-            ("SELECT 1;", None),
         ] {
-            assert_eq!(of(body), expected, "{body}");
+            let names = |routine: Routine| routine.changed.into_iter().map(|(_, name)| name).collect::<Vec<_>>();
+            assert_eq!(of(body).map(|routine| names(routine).join(" ")).as_deref(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn batches_and_transactions_are_seen() {
+        for (body, commits, unbounded) in [
+            ("UPDATE t SET n = 1 WHERE id < a;", false, true),
+            (
+                "WHILE i < 9 DO UPDATE t SET n = 1 WHERE id BETWEEN i AND i + 999; SET i = i + 1000; END WHILE;",
+                false,
+                false,
+            ),
+            ("UPDATE t SET n = 1 WHERE n IS NULL LIMIT a; INSERT INTO u VALUES (1);", false, false),
+            ("DELETE FROM t WHERE id IN (SELECT id FROM (SELECT id FROM u LIMIT 5) x); COMMIT;", true, true),
+        ] {
+            let routine = of(body).unwrap();
+            assert_eq!((routine.commits, routine.unbounded), (commits, unbounded), "{body}");
         }
     }
 }

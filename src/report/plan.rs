@@ -8,7 +8,7 @@ use super::style::count;
 use super::{Style, one_line, printable, table};
 use crate::ddl;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Costs, DATA_LOSS, Destroyed, Method, Plan, PlannedStatement, seconds};
+use crate::plan::{Costs, DATA_LOSS, Destroyed, ID_STEPS, Method, Plan, PlannedStatement, WRITES_FENCED, seconds};
 
 /// How much a page says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +139,9 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
     let first_line = printable(statement.sql.lines().next().unwrap_or_default());
     let more = if statement.sql.lines().nth(1).is_some() { " ..." } else { "" };
     let _ = writeln!(page, "{}. {name}  {first_line}{more}  {}", statement.index, style.dim(&place));
+    if let Some(written) = &statement.written {
+        item(page, style, "written", "", &one_line(written));
+    }
 }
 
 /// Only where there is something to decide: a refusal, a loss, what has to hold while a roll lasts, work for nothing. `said`
@@ -146,7 +149,10 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
     let refused = statement.method == Method::Refuse;
     let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
-    if !refused && statement.destroys.is_empty() && statement.conditions.is_empty() && needless.is_none() {
+    let notes: Vec<&ddl::Reason> =
+        statement.reasons.iter().filter(|reason| [WRITES_FENCED, ID_STEPS].contains(&reason.code.as_str())).collect();
+    let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();
+    if !refused && statement.destroys.is_empty() && is_plain && statement.written.is_none() {
         return;
     }
     head(page, statement, style);
@@ -169,6 +175,9 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     }
     if let Some(needless) = needless {
         item(page, style, "needless", &needless.code, &needless.text);
+    }
+    for note in notes {
+        item(page, style, "note", &note.code, &note.text);
     }
     for condition in &statement.conditions {
         item(page, style, if refused { "accept" } else { "holds while" }, &condition.code, &condition.text);

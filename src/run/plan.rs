@@ -103,7 +103,7 @@ impl RunStatement {
             repeatable: statement.repeatable,
             // A trigger works where a client writes, and not where its rows are applied.
             rollable: statement.kind.is_of_trigger() || rollable(statement, accepted),
-            divided: statement.rows.as_ref().is_some_and(|rows| rows.parts.is_some()),
+            divided: statement.rows.as_ref().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
             name: name(statement),
         }
     }

@@ -96,12 +96,15 @@ pub struct Fault {
     /// The number and the SQL state of the server's error, where one is the cause.
     #[serde(skip)]
     pub error: Option<(u16, String)>,
+    /// A change of rows that could have run in parts is known to have changed none.
+    #[serde(skip)]
+    pub left_nothing: bool,
 }
 
 impl Fault {
     /// A fault of that kind.
     pub fn new(kind: FaultKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), error: None }
+        Self { kind, text: text.into(), error: None, left_nothing: false }
     }
 }
 

@@ -32,8 +32,8 @@ pub struct Block {
 /// A program that can be followed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Program {
-    /// The names of its parameters, in lower case.
-    pub parameters: Vec<String>,
+    /// The names of its parameters, in lower case, and their types.
+    pub parameters: Vec<(String, Span)>,
     /// What it does.
     pub body: Block,
 }
@@ -94,7 +94,7 @@ impl ProgramParser<'_> {
     }
 
     /// The parameters of CREATE PROCEDURE, and everything before its body.
-    fn head(&mut self) -> Result<Vec<String>, Span> {
+    fn head(&mut self) -> Result<Vec<(String, Span)>, Span> {
         while !self.punct(0, b'(') {
             if self.at >= self.tokens.len() || self.is("FUNCTION") {
                 return Err(self.here());
@@ -112,10 +112,13 @@ impl ProgramParser<'_> {
                 // What it writes back is not followed.
                 _ if begins && (self.is("OUT") || self.is("INOUT")) => return Err(token.span),
                 _ if begins && !self.is("IN") => {
-                    parameters.push(self.name(token));
+                    parameters.push((self.name(token), Span::new(token.span.end, token.span.end)));
                     begins = false;
                 }
                 _ => {}
+            }
+            if let Some((_, kind)) = parameters.last_mut().filter(|_| depth > 0 && !begins) {
+                kind.end = token.span.end;
             }
             self.at += 1;
         }
@@ -264,7 +267,9 @@ mod tests {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
         let program = program(text, dialect).map_err(|span| span.of(text).to_owned())?;
         let passes = if program.body.passes_errors { "!" } else { "" };
-        Ok(format!("({}){passes} {}", program.parameters.join(","), shown(&program.body.steps, text)))
+        let parameters: Vec<String> =
+            program.parameters.iter().map(|(name, kind)| format!("{name}{}", kind.of(text))).collect();
+        Ok(format!("({}){passes} {}", parameters.join(","), shown(&program.body.steps, text)))
     }
 
     #[test]
@@ -273,7 +278,7 @@ mod tests {
             ("CREATE PROCEDURE p() ALTER TABLE t FORCE", "() ALTER TABLE t FORCE"),
             (
                 "CREATE OR REPLACE DEFINER=a@b PROCEDURE `d`.`p`(IN a VARCHAR(3), `B` DECIMAL(3,1)) COMMENT 'x' SQL SECURITY INVOKER BEGIN x; y; END",
-                "(a,b) x; y",
+                "(a VARCHAR(3),b DECIMAL(3,1)) x; y",
             ),
             (
                 "BEGIN NOT ATOMIC IF a = (b) THEN x; ELSEIF c THEN y; z; ELSE w; END IF; v; END",

@@ -11,6 +11,7 @@ const OF_MYSQL: u32 = 0x01;
 const PROGRESS: u8 = 0x01;
 const COMPRESS: u32 = 0x20;
 const TLS: u32 = 0x800;
+const FOUND_ROWS: u32 = 0x02;
 const MULTI_STATEMENTS: u32 = 0x1_0000;
 const SHORT_ANSWERS: u32 = 0x0100_0000;
 const ZSTD: u32 = 0x0400_0000;
@@ -64,6 +65,8 @@ pub(crate) struct Agreed {
     pub(crate) short: bool,
     /// One command may hold several statements.
     pub(crate) several: bool,
+    /// An UPDATE answers how many rows it found, and not how many it changed.
+    pub(crate) counts_found: bool,
     /// The client understands how far a statement is.
     pub(crate) hears_progress: bool,
 }
@@ -111,6 +114,7 @@ fn agreed(payload: &[u8]) -> Result<Agreed, &'static str> {
     let own = payload.get(28).copied().unwrap_or_default();
     Ok(Agreed {
         short: flags & SHORT_ANSWERS != 0,
+        counts_found: flags & FOUND_ROWS != 0,
         several: flags & MULTI_STATEMENTS != 0,
         hears_progress: flags & OF_MYSQL == 0 && own & PROGRESS != 0,
     })

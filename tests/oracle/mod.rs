@@ -9,7 +9,6 @@
 //! - `SCHEMA_ORACLE_EXAMPLES`: how many mismatches of a kind are shown in full (default 3).
 //! - `SCHEMA_ORACLE_SUITES`: a prefix with MariaDB's own test suites, which are replayed then.
 
-mod again;
 mod clauses;
 mod generate;
 mod judge;

@@ -7,11 +7,12 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::context::{Context, NOT_KEPT, failed};
 use crate::engine::look::{changes_or, provider};
-use crate::engine::migrate::{ClientSession, Sender};
+use crate::engine::migrate::ClientSession;
+use crate::engine::session::MigrationSession;
 use crate::engine::triggers;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind};
-use crate::sql::without_secrets;
+use crate::sql::{quote_name, without_secrets};
 
 /// How often a node's progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
@@ -50,8 +51,14 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -
         return answer;
     }
     if direction == Direction::Forward {
-        let client = cx.request.client.clone();
-        return deliver(cx, statement, sql, &before, client, true).await;
+        let sender = match cx.request.client.clone() {
+            Some(client) => Ok(Sender::Client(client)),
+            None => of_migration(cx).await,
+        };
+        return match deliver(cx, statement, sql, sender, true).await {
+            Answer::Done => without_default_everywhere(cx, &before).await,
+            other => other,
+        };
     }
     let back = cx.statement(0).and_then(|statement| statement.way_back.as_ref());
     let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {
@@ -68,7 +75,8 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -
 
 /// Sends a text in TOI, and waits until every node has finished it. `before` goes before it in the same session.
 pub(in crate::engine) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
-    deliver(cx, statement, sql, before, None, true).await
+    let sender = session(cx, before).await.map(Sender::Run);
+    deliver(cx, statement, sql, sender, true).await
 }
 
 /// The same without events, for a statement that only prepares or cleans up.
@@ -78,24 +86,95 @@ pub(in crate::engine) async fn send_quietly(
     sql: String,
     before: &str,
 ) -> Answer {
-    deliver(cx, statement, sql, before, None, false).await
+    let sender = session(cx, before).await.map(Sender::Run);
+    deliver(cx, statement, sql, sender, false).await
 }
 
-/// A client's session has run `before` already. `reported` says whether the beginning and the end are reported.
+/// The party that sends a statement to all nodes.
+enum Sender {
+    /// A session for this statement alone.
+    Run(Session),
+    /// The session of the migration.
+    Migration(MigrationSession),
+    /// The client who asked for it.
+    Client(ClientSession),
+}
+
+impl Sender {
+    /// The node that gets it first.
+    fn node(&self) -> &str {
+        match self {
+            Self::Run(session) | Self::Migration(MigrationSession { session, .. }) => session.node(),
+            Self::Client(client) => client.node(),
+        }
+    }
+
+    /// Sends it, and waits for the answer. Gives the session of the migration back.
+    async fn execute(self, sql: &str) -> Result<Option<MigrationSession>, ClusterError> {
+        match self {
+            Self::Run(mut session) => {
+                let outcome = session.execute(sql, None).await;
+                session.close().await;
+                outcome.map(|_| None)
+            }
+            Self::Migration(mut open) => {
+                if let Err(error) = open.execute(sql, false).await {
+                    open.session.close().await;
+                    return Err(error);
+                }
+                open.forget_database();
+                let limits = "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time";
+                Ok(open.session.query(limits).await.ok().map(|_| open))
+            }
+            Self::Client(client) => client.execute(sql).await.map(|()| None),
+        }
+    }
+}
+
+/// The session of the migration, ready for the statement of the pass.
+async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
+    let mut open = MigrationSession::take(cx).await?;
+    if let Some(statement) = cx.statement(0) {
+        open.reach(cx, statement).await?;
+    }
+    let limits = "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
+    open.session.query(limits).await?;
+    reaches_all(&mut open.session, "").await?;
+    Ok(Sender::Migration(open))
+}
+
+/// CREATE TABLE .. SELECT can make a column that takes NULL and has no default. The other nodes get the text of SHOW CREATE TABLE, which
+/// gives it the default NULL (10.11.19). So it is taken from them.
+async fn without_default_everywhere(cx: &mut Context<'_>, before: &str) -> Answer {
+    const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
+                           is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
+    let made = cx.statement(0).filter(|one| crate::plan::is_filled(&one.sql, cx.plan.dialect()));
+    let Some((index, table)) = made.and_then(|one| Some((one.index, one.table()?))) else { return Answer::Done };
+    let columns = async {
+        let rows = cx.observer(0).await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
+        let clause = |name: String| format!("ALTER COLUMN {} DROP DEFAULT", quote_name(&name));
+        rows.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, ClusterError>>()
+    };
+    match columns.await {
+        Ok(clauses) if clauses.is_empty() => Answer::Done,
+        Ok(clauses) => {
+            send_quietly(cx, index, format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")), before).await
+        }
+        Err(error) => Answer::Unsure(error.to_string()),
+    }
+}
+
+/// `reported` says whether the beginning and the end are reported.
 async fn deliver(
     cx: &mut Context<'_>,
     statement: usize,
     sql: String,
-    before: &str,
-    client: Option<ClientSession>,
+    sender: Result<Sender, ClusterError>,
     reported: bool,
 ) -> Answer {
-    let sender = match client {
-        Some(client) => Sender::Client(client),
-        None => match session(cx, before).await {
-            Ok(session) => Sender::Run(session),
-            Err(error) => return Answer::Failed(error.into()),
-        },
+    let sender = match sender {
+        Ok(sender) => sender,
+        Err(error) => return Answer::Failed(error.into()),
     };
     let node = sender.node().to_owned();
     if reported {
@@ -135,6 +214,7 @@ async fn deliver(
     }
     let outcome =
         outcome.unwrap_or_else(|error| Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }));
+    let outcome = outcome.map(|open| open.into_iter().for_each(|open| open.put_back(cx)));
     triggers::ended_everywhere(cx, statement, started, outcome, reported)
 }
 
@@ -162,6 +242,12 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
 
 pub(in crate::engine) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.session(0).await?;
+    reaches_all(&mut session, before).await?;
+    Ok(session)
+}
+
+/// Makes a session one whose statements reach all nodes. `before` runs in it first.
+async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
     // What ends a statement on one node ends it on no other. And whatever the migration's own settings did, the last
     // word on whether the statement reaches the others is had here.
     let sets = session
@@ -178,7 +264,7 @@ pub(in crate::engine) async fn session(cx: &Context<'_>, before: &str) -> Result
             session.node()
         )));
     }
-    Ok(session)
+    Ok(())
 }
 
 /// What each node does while the statement runs.

@@ -5,20 +5,21 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::sync::Mutex;
 
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::ClusterError;
 use crate::endpoint::{Lane, Reply};
+use crate::engine::saved_values::SavedValues;
 
 /// A client's session, and the last answer that it got.
 #[derive(Clone)]
 pub(in crate::engine) struct ClientSession {
     node: String,
     lane: Arc<Mutex<Lane>>,
-    answer: Arc<std::sync::Mutex<Option<Reply>>>,
+    answer: Slot<Reply>,
 }
 
 impl ClientSession {
     pub(super) fn new(node: &str, lane: Arc<Mutex<Lane>>) -> Self {
-        Self { node: node.to_owned(), lane, answer: Arc::default() }
+        Self { node: node.to_owned(), lane, answer: Slot::default() }
     }
 
     /// The node that the session is with.
@@ -28,7 +29,7 @@ impl ClientSession {
 
     /// The server's answer to the statement, where it was sent.
     pub(super) fn answer(&self) -> Option<Reply> {
-        self.answer.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.answer.take()
     }
 
     /// The client's account, and the collation of its literals, quoted. `None` where its statements are in another character set
@@ -48,7 +49,8 @@ impl ClientSession {
         ClusterError::Interrupted { node: self.node.clone(), why: error.to_string() }
     }
 
-    async fn execute(&self, sql: &str) -> Result<(), ClusterError> {
+    /// Sends a statement, and waits for the answer.
+    pub(in crate::engine) async fn execute(&self, sql: &str) -> Result<(), ClusterError> {
         let broken = |error: std::io::Error| self.broken(&error);
         let mut lane = self.lane.lock().await;
         // Whatever the client has set, the last word on whether the statement reaches the others is had here. And what ends a
@@ -72,7 +74,7 @@ impl ClientSession {
             lane.ask(&format!("SET SESSION max_statement_time = {limit}")).await.map_err(broken)?;
         }
         let error = reply.error.clone();
-        *self.answer.lock().unwrap_or_else(PoisonError::into_inner) = Some(reply);
+        self.answer.set(reply);
         match error {
             None => Ok(()),
             Some(error) => Err(ClusterError::Server {
@@ -97,36 +99,41 @@ pub(in crate::engine) struct ToolRequest {
     pub(in crate::engine) takes_errors: bool,
     /// Unless a statement has changed some of its rows, and would change them once more if it began again.
     pub(in crate::engine) is_half_way: bool,
+    /// The SET that gives the run's session the variables of the client's, for a change of rows.
+    pub(in crate::engine) values: Option<String>,
+    /// What that change leaves for the client's session.
+    pub(in crate::engine) rows_left: Slot<RowsLeft>,
 }
 
-/// The party that sends a statement to all nodes.
-pub(in crate::engine) enum Sender {
-    /// A session of the run's own.
-    Run(Session),
-    /// The client who asked for it.
-    Client(ClientSession),
+/// What a change of rows would have left in the client's own session.
+pub(in crate::engine) struct RowsLeft {
+    pub(in crate::engine) values: SavedValues,
+    pub(in crate::engine) changed: u64,
+    /// With those that an UPDATE found as it wants them.
+    pub(in crate::engine) matched: u64,
 }
 
-impl Sender {
-    /// The node that gets it first.
-    pub(in crate::engine) fn node(&self) -> &str {
-        match self {
-            Self::Run(session) => session.node(),
-            Self::Client(client) => &client.node,
-        }
+/// A place in which a run leaves something for whoever began it.
+pub(in crate::engine) struct Slot<T>(Arc<std::sync::Mutex<Option<T>>>);
+
+impl<T> Slot<T> {
+    pub(in crate::engine) fn set(&self, value: T) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
     }
 
-    /// Sends it, and waits for the answer.
-    pub(in crate::engine) async fn execute(self, sql: &str) -> Result<(), ClusterError> {
-        match self {
-            Self::Run(mut session) => {
-                let outcome = session.execute(sql, None).await;
-                if session.is_usable() {
-                    session.close().await;
-                }
-                outcome.map(drop)
-            }
-            Self::Client(client) => client.execute(sql).await,
-        }
+    pub(super) fn take(&self) -> Option<T> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+impl<T> Clone for Slot<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T> Default for Slot<T> {
+    fn default() -> Self {
+        Self(Arc::default())
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-pub(super) use client::{ClientSession, Sender, ToolRequest};
+pub(super) use client::{ClientSession, RowsLeft, ToolRequest};
 use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
 use repeats::{CompletedChange, Repeats};
 use standing::stands;
@@ -22,13 +22,14 @@ use super::look::provider;
 use super::notify::{News, message, send};
 use super::planner::{self, Request};
 use super::reporter::report_without_run;
+use super::saved_values::{NAMES, SavedValues};
 use super::{Signals, Way};
 use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
-use crate::cluster::{ClusterError, Connector};
+use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Lane, Reply};
-use crate::event::{Event, EventSink, Stamped};
+use crate::event::{Event, EventSink};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::{DATA_LOSS, Grant, Method, Override, Plan, When};
@@ -325,7 +326,7 @@ impl<'a> Migration<'a> {
             // Nothing of it concerns the other nodes.
             return Ok(change.lane.lock().await.ask(sql).await.map_err(gone)?);
         }
-        self.run(plan, change, endpoint, sink, signals).await
+        self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await
     }
 
     async fn planned(&self, text: String, database: Option<String>) -> Result<planner::Planned, Failure> {
@@ -344,14 +345,19 @@ impl<'a> Migration<'a> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        let (database, settings, grants) = {
+        let (database, settings, grants, values) = {
             let mut lane = change.lane.lock().await;
             // Nothing was written in it; it may have read.
             if lane.is_in_transaction() {
                 lane.ask("COMMIT").await.map_err(gone)?;
             }
             let (database, settings) = session_of(&mut lane).await.map_err(gone)?;
-            (database, settings, lane.values("SHOW GRANTS").await.map_err(gone)?)
+            (
+                database,
+                settings,
+                lane.values("SHOW GRANTS").await.map_err(gone)?,
+                values_of(&mut lane).await.map_err(gone)?,
+            )
         };
         if let Some(place) = self.repeats.next_rows(sql, database.as_deref()) {
             return Ok(self.done_before(place, sink));
@@ -363,12 +369,18 @@ impl<'a> Migration<'a> {
             || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
             || may(&planned.plan, &grants, &ClientAccount { trusted: true, account: String::new() }).is_err()
+            || triggers_ask_who(self.connector, endpoint.node(), &planned.plan).await?
         {
             return Ok(change.lane.lock().await.ask(sql).await.map_err(gone)?);
         }
-        let mut counted = Counted { rows: 0, sink };
-        let reply = self.run(planned.plan, change, endpoint, &mut counted, signals).await?;
-        Ok(if reply.error.is_none() { Reply::changed(counted.rows) } else { reply })
+        let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
+        let left = request.rows_left.clone();
+        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?;
+        let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
+        let mut lane = change.lane.lock().await;
+        lane.ask(&left.values.script).await.map_err(gone)?;
+        let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
+        Ok(lane.changed(left.changed, left.matched, id))
     }
 
     async fn run(
@@ -376,6 +388,7 @@ impl<'a> Migration<'a> {
         plan: Plan,
         change: &Change,
         endpoint: &Endpoint,
+        request: ToolRequest,
         sink: &mut dyn EventSink,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
@@ -401,7 +414,7 @@ impl<'a> Migration<'a> {
             client: at_once.then(|| client.clone()),
             aside: endpoint.sessions().into_iter().map(|thread| (node.clone(), thread)).collect(),
             takes_errors: change.of_rows,
-            is_half_way: false,
+            ..request
         };
         let around = self.writer.as_mut();
         let ended = apply_for(plan, self.connector, self.settings, request, around, sink, signals).await;
@@ -440,19 +453,35 @@ fn is_harmless(sql: &str, dialect: Dialect) -> bool {
     kind == Kind::TruncateTable || kind.name().starts_with("create_") && only_once
 }
 
-/// Passes events on, and keeps how many rows were changed.
-struct Counted<'a> {
-    rows: u64,
-    sink: &'a mut dyn EventSink,
+/// The variables of a client's session, and what else decides how its texts compare.
+async fn values_of(lane: &mut Lane) -> std::io::Result<SavedValues> {
+    let names = lane.values(NAMES).await?;
+    let mut values = SavedValues::of(&names, &lane.values(&SavedValues::query(&names)).await?);
+    if let Some(collation) = lane.values("SELECT @@collation_connection").await?.into_iter().flatten().flatten().next()
+    {
+        values.script.push_str(&format!(", SESSION collation_connection = {}", quote_name(&collation)));
+    }
+    Ok(values)
 }
 
-impl EventSink for Counted<'_> {
-    fn event(&mut self, event: &Stamped) {
-        if let Event::RowsFinished { rows, .. } = event.event {
-            self.rows = rows;
+/// Whether a trigger of the plan's tables asks who is connected. It would get another answer in a session of the run.
+async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Result<bool, Failure> {
+    const BODIES: &str = "SELECT action_statement FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
+    const WHO: &[&str] = &["CONNECTION_ID", "SESSION_USER", "SYSTEM_USER", "USER"];
+    let asks = |body: &str| {
+        tokens(body, plan.dialect()).windows(2).any(|two| two[0].is_any(body, WHO) && two[1].is_punct(b'('))
+    };
+    let look = async |session: &mut Session| {
+        for table in plan.statements.iter().flat_map(|statement| &statement.names) {
+            for row in session.query_with(BODIES, (&table.database, &table.table)).await?.iter() {
+                if asks(&row.get::<String>(0)?) {
+                    return Ok(true);
+                }
+            }
         }
-        self.sink.event(event);
-    }
+        Ok(false)
+    };
+    Ok(connector.look(node, look).await?)
 }
 
 fn gone(error: std::io::Error) -> Failure {

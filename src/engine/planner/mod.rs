@@ -30,8 +30,8 @@ use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, TableName, seen_nodes, unseen_nodes};
 use crate::plan::{
     Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
-    Rates, Rolling, Situation, TableGuards, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile,
-    named_again, redraft,
+    Rates, Rolling, Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, beyond_reading, build, check,
+    named_again, redraft, whole_up_to,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -320,18 +320,16 @@ async fn decided(
     let server = reference(&nodes)?;
     // The node that writes least can spare it most.
     let spare = connector.node(&order[0]).map_err(unseen)?;
-    count_rows(connector, spare, &mut drafts, choices.check_timeout).await;
+    count_rows(connector, spare, &mut drafts, whole_up_to(&settings.policy), choices.check_timeout).await;
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
         // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
         obstacles.entry(index).or_default().insert(0, reason);
     }
-    for (index, reason) in copied_meanwhile(&drafts, choices.accepted, &seen.sizes) {
-        obstacles.entry(index).or_default().push(reason);
-    }
     dependents::annotate(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
     queries::annotate(connector, settings, &seen, &mut drafts).await;
     let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
+    let no_triggers = no_triggers(&drafts, &nodes);
     let mut situation = Situation {
         rates,
         rolling: rolling(&nodes),
@@ -343,6 +341,7 @@ async fn decided(
         obstacles: &obstacles,
         misfits: &misfits,
         unguardable: &unguardable,
+        no_triggers: &no_triggers,
         ..Situation::new(&server.version_text, &settings.policy, &settings.journal.database)
     };
     let mut plan = build(drafts.clone(), &situation);
@@ -417,9 +416,16 @@ async fn changed_by_others(connector: &Connector, node: &Node, tables: &[TableNa
     None
 }
 
-/// Whether the server expects a row change to look at so few rows that one transaction will do. It evaluates functions for that, also
+/// By table: why no triggers can watch it.
+fn no_triggers(drafts: &[Draft], nodes: &[NodeObservation]) -> BTreeMap<TableName, Reason> {
+    let watched = drafts.iter().flat_map(|draft| &draft.watches).map(WantedWatch::table);
+    let objection = |table: &TableName| seen_nodes(nodes).find_map(|(_, facts)| TableGuards::objection(table, facts));
+    watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect()
+}
+
+/// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
 /// those of views, so it is not asked where one may do more than read.
-pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
+pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName], most: u64) -> bool {
     if !only_reads(session, sql, tables).await {
         return false;
     }
@@ -427,7 +433,7 @@ pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, ta
     let looked = plan.iter().filter_map(|row| row.get::<Option<u64>>("rows").ok().flatten());
     // A table that is joined is looked at for each row of the one before it.
     let all = looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul);
-    all.is_some_and(|looked| looked < ONE_TRANSACTION / 10)
+    all.is_some_and(|looked| looked <= most)
 }
 
 /// Whether what a statement evaluates only reads. A view may call any function, so none is among the tables.
@@ -463,27 +469,26 @@ async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], 
 
 /// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
 /// size of the table counts.
-async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], limit: Duration) {
-    let wanted = |draft: &&mut Draft| draft.part == Part::Rows && !draft.few;
-    let mut session = None;
-    // The settings that are in force.
-    let mut made: Vec<String> = Vec::new();
-    for draft in drafts.iter_mut().filter(wanted) {
-        if session.is_none() {
-            session = connector.session(node).await.ok();
-        }
+async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], most: u64, limit: Duration) {
+    let is_wanted = |draft: &Draft| draft.part == Part::Rows && !draft.few;
+    let Some(last) = drafts.iter().rposition(is_wanted) else { return };
+    let mut session = connector.session(node).await.ok();
+    let mut database = None;
+    for draft in &mut drafts[..=last] {
         let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
-        if let Some(database) = &draft.database {
+        if let Some(name) = draft.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
             // One that is not there yet has no rows to count either.
-            let _ = session.query(&format!("USE {}", quote_name(database))).await;
+            let _ = session.query(&format!("USE {}", quote_name(name))).await;
+            database = Some(name.clone());
         }
-        let known = if draft.session.starts_with(&made) { made.len() } else { 0 };
-        for set in &draft.session[known..] {
-            let _ = super::trial::set(session, set, draft.dialect, draft.database.as_deref()).await;
+        if draft.part == Part::Session {
+            let _ = super::trial::set(session, &draft.sql, draft.dialect, draft.database.as_deref()).await;
         }
-        made.clone_from(&draft.session);
+        if !is_wanted(draft) {
+            continue;
+        }
         let tables: Vec<TableName> = draft.tables.iter().chain(&draft.mentions).cloned().collect();
-        draft.few = looks_at_few(session, &draft.sql, &tables).await
+        draft.few = looks_at_few(session, &draft.sql, &tables, most).await
             || draft.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
                 && writes_few(session, draft, &tables, limit).await;
     }

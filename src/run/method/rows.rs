@@ -14,10 +14,10 @@ impl Steps for Rows {
         self.begun |= *action == Action::ChangeRows;
     }
 
-    fn failed(&mut self, action: &Action, _: &Fault, pass: &RunPass) {
+    fn failed(&mut self, action: &Action, fault: &Fault, pass: &RunPass) {
         if *action == Action::ChangeRows {
             // The transaction left nothing, but earlier parts of a divided statement stay.
-            self.begun = pass.statements.iter().any(|statement| statement.divided);
+            self.begun = !fault.left_nothing && pass.statements.iter().any(|statement| statement.divided);
         }
     }
 }

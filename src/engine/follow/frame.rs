@@ -1,0 +1,138 @@
+//! The variables of a stored program, outside of it.
+//!
+//! Each has a user variable that holds its value. A statement that names some is put into a block which declares them with their own
+//! types, so the server converts and resolves them as it would in the program.
+
+use std::collections::BTreeMap;
+
+use crate::sql::{Block, Dialect, Step, Token, find_outside, quote_name, replaced, tokens};
+
+/// A parameter, or a variable of DECLARE.
+#[derive(Clone)]
+pub(super) struct Local {
+    /// The user variable that holds its value, with `@`.
+    pub(super) holder: String,
+    /// Its type as it was written.
+    pub(super) kind: String,
+}
+
+/// Where a statement stands.
+#[derive(Clone)]
+pub(super) struct Frame {
+    pub(super) database: Option<String>,
+    pub(super) dialect: Dialect,
+    /// By name, in lower case.
+    pub(super) locals: BTreeMap<String, Local>,
+    /// A handler passes over errors.
+    pub(super) passes_errors: bool,
+}
+
+impl Frame {
+    pub(super) fn new(database: Option<String>, dialect: Dialect) -> Self {
+        Self { database, dialect, locals: BTreeMap::new(), passes_errors: false }
+    }
+
+    /// The same, where the variables of the program are not seen.
+    pub(super) fn without_locals(&self) -> Self {
+        Self { locals: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// The variable that the token at this place may be.
+    fn local(&self, sql: &str, tokens: &[Token], at: usize) -> Option<(&String, &Local)> {
+        let is =
+            |at: Option<usize>, byte: u8| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(byte));
+        let alone = !is(at.checked_sub(1), b'.') && !is(Some(at + 1), b'.') && !is(Some(at + 1), b'(');
+        let token = tokens.get(at).filter(|token| alone && token.is_name())?;
+        self.locals.get_key_value(&token.unquoted(sql, self.dialect).to_lowercase())
+    }
+
+    /// The variables that a text may name.
+    pub(super) fn named(&self, sql: &str) -> BTreeMap<&String, &Local> {
+        let tokens = if self.locals.is_empty() { Vec::new() } else { tokens(sql, self.dialect) };
+        (0..tokens.len()).filter_map(|at| self.local(sql, &tokens, at)).collect()
+    }
+
+    /// The text with their holders in the places of the variables.
+    pub(super) fn with_holders(&self, sql: &str) -> String {
+        let tokens = tokens(sql, self.dialect);
+        replaced(sql, &tokens, |at, _| self.local(sql, &tokens, at).map(|(_, local)| (1, local.holder.clone())))
+    }
+
+    /// Whether a row change means the same [with holders](Self::with_holders): each variable is a number or a text, and stands where
+    /// only a value can. Then it stays a statement that the plan can read, and divide.
+    pub(super) fn takes_holders(&self, sql: &str) -> bool {
+        const TYPES: &[&str] =
+            &["BIGINT", "CHAR", "DECIMAL", "INT", "INTEGER", "SMALLINT", "TEXT", "TINYINT", "VARCHAR"];
+        const BEFORE_VALUE: &[&str] = &["AND", "BETWEEN", "ELSE", "LIKE", "OR", "THEN", "WHEN"];
+        let all = tokens(sql, self.dialect);
+        let values =
+            find_outside(&all, |token| token.is_any(sql, &["SELECT", "SET", "VALUES", "WHERE"])).unwrap_or(all.len());
+        (0..all.len()).all(|at| {
+            let Some((_, local)) = self.local(sql, &all, at) else { return true };
+            let is_plain =
+                tokens(&local.kind, self.dialect).first().is_some_and(|word| word.is_any(&local.kind, TYPES));
+            if !is_plain || at <= values {
+                return false;
+            }
+            let (before, is_assigned) = (all[at - 1], all.get(at + 1).is_some_and(|next| next.is_punct(b'=')));
+            let in_list =
+                (before.is_punct(b'(') || before.is_punct(b',')) && !is_assigned && !all[at - 2].is_word(sql, "USING");
+            in_list || before.is_any(sql, BEFORE_VALUE) || b"=<>+-*/%".iter().any(|sign| before.is_punct(*sign))
+        })
+    }
+
+    /// A statement as it runs outside of the program: in a block, where it needs one. `assigns`: it may set variables.
+    pub(super) fn alone(&self, sql: &str, assigns: bool) -> String {
+        match self.passes_errors || !self.named(sql).is_empty() {
+            true => self.block(sql, assigns, self.passes_errors),
+            false => sql.to_owned(),
+        }
+    }
+
+    /// A block around a statement, with the variables that it names.
+    pub(super) fn block(&self, sql: &str, assigns: bool, passes_errors: bool) -> String {
+        let named = self.named(sql);
+        let mut block = "BEGIN NOT ATOMIC ".to_owned();
+        for (name, Local { holder, kind }) in &named {
+            block.push_str(&format!("DECLARE {} {kind} DEFAULT {holder}; ", quote_name(name)));
+        }
+        if passes_errors {
+            block.push_str(PASSES_ERRORS);
+        }
+        block.push_str(&format!("{sql}; "));
+        for (name, Local { holder, .. }) in named.iter().filter(|_| assigns) {
+            block.push_str(&format!("SET {holder} = {}; ", quote_name(name)));
+        }
+        block + "END"
+    }
+}
+
+const PASSES_ERRORS: &str = "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; ";
+
+/// A step of a program as a statement by itself. `None` where it leaves a block around it, or has a handler.
+pub(super) fn written(step: &Step, text: &str, labels: &[&str]) -> Option<String> {
+    let all = |steps: &[Step], labels: &[&str]| -> Option<String> {
+        steps.iter().map(|step| written(step, text, labels).map(|sql| sql + "; ")).collect()
+    };
+    Some(match step {
+        Step::Run(span) => span.of(text).to_owned(),
+        Step::Leave(label) => format!("LEAVE {}", quote_name(labels.iter().find(|known| *known == label)?)),
+        Step::While(condition, steps) => format!("WHILE {} DO {}END WHILE", condition.of(text), all(steps, labels)?),
+        Step::If(branches) => {
+            let mut sql = String::new();
+            for (condition, steps) in branches {
+                let word = if sql.is_empty() { "IF" } else { "ELSEIF" };
+                sql.push_str(
+                    &condition.map_or("ELSE ".to_owned(), |condition| format!("{word} {} THEN ", condition.of(text))),
+                );
+                sql.push_str(&all(steps, labels)?);
+            }
+            sql + "END IF"
+        }
+        Step::Block(Block { passes_errors: true, .. }) => return None,
+        Step::Block(Block { label, steps, .. }) if label.is_empty() => format!("BEGIN {}END", all(steps, labels)?),
+        Step::Block(Block { label, steps, .. }) => {
+            format!("{}: BEGIN {}END", quote_name(label), all(steps, &[labels, &[label.as_str()]].concat())?)
+        }
+    })
+}

@@ -1,0 +1,298 @@
+//! The session of a migration: one connection with the first node, from the first statement to the last.
+//!
+//! It runs the SETs and queries of the migration in their places, its row changes, and its statements in TOI. What they leave in it is
+//! saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new session goes on
+//! with the same settings and variables.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::context::{Context, NOT_KEPT, failed_by};
+use super::saved_values::{NAMES, SavedValues};
+use super::trial::AS_SENT;
+use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
+use crate::plan::{OWN_SESSION, Plan, PlannedStatement, SessionStep};
+use crate::queries::with_row_count;
+use crate::run::{Answer, Fault, FaultKind};
+use crate::sql::{Dialect, hex_text};
+
+/// The table in the journal's database that holds what a session would lose. A run's row goes when the run ends.
+const SAVED: &str = "saved_session";
+const SAVED_COLUMNS: &str =
+    "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
+/// ER_NO_SUCH_TABLE.
+const NO_TABLE: u16 = 1146;
+
+/// Keeps the session between the actions of a run.
+#[derive(Default)]
+pub(super) struct SessionKeeper {
+    open: Option<MigrationSession>,
+    /// Saved values that may hold a secret, by the statement after which they were saved. They stay in this process.
+    secret: BTreeMap<usize, String>,
+}
+
+/// A session, and what of the migration is in force in it.
+pub(super) struct MigrationSession {
+    pub(super) session: Session,
+    dialect: Dialect,
+    database: Option<String>,
+    /// The steps of the statements up to this one have run.
+    done: usize,
+    /// What `ROW_COUNT()` would be if nothing but the migration had been sent.
+    pub(super) row_count: i64,
+    /// The character set in which the migration has its statements read, where that is not utf8mb4.
+    charset: Option<String>,
+}
+
+impl MigrationSession {
+    async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
+        let mut session = cx.nodes.session(0).await?;
+        session.query(&format!("SET {OWN_SESSION} = 1")).await?;
+        Ok(Self { session, dialect: cx.plan.dialect(), database: None, done: 0, row_count: 0, charset: None })
+    }
+
+    /// A session beside the migration's own, with the database and the settings of a statement.
+    pub(super) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
+        let mut new = Self::new(cx).await?;
+        new.enter(statement.database.as_ref()).await?;
+        for sql in &statement.session {
+            new.set(sql).await?;
+        }
+        new.done = usize::MAX;
+        Ok(new)
+    }
+
+    /// Takes the migration's session out of the context. Whoever fails does not put it back, so the next one begins with what was saved.
+    pub(super) async fn take(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        if let Some(mut open) = cx.session.open.take()
+            && open.session.query("DO 0").await.is_ok()
+        {
+            return Ok(open);
+        }
+        let open = Self::restore(cx).await?;
+        // No drain waits for it.
+        cx.request.aside.push((cx.name(0), u64::from(open.session.thread_id())));
+        Ok(open)
+    }
+
+    /// Keeps it for the next action.
+    pub(super) fn put_back(self, cx: &mut Context<'_>) {
+        cx.session.open = Some(self);
+    }
+
+    async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        let plan = cx.plan;
+        if let Some(last) = cx.statements().last().filter(|_| is_of_format_2(plan)) {
+            return Self::beside(cx, last).await;
+        }
+        if is_saved(cx) {
+            cx.own_table(SAVED, SAVED_COLUMNS).await?;
+        }
+        let mut new = Self::new(cx).await?;
+        let Some((done, row_count, script)) = new.saved(cx).await? else {
+            if let Some(script) = &cx.request.values {
+                new.session.query(script).await?;
+            }
+            return Ok(new);
+        };
+        new.advance(plan, done, done).await?;
+        let script = script.or_else(|| cx.session.secret.get(&done).cloned());
+        new.session.query(&script.ok_or_else(not_kept)?).await?;
+        Ok(Self { row_count, ..new })
+    }
+
+    async fn saved(&mut self, cx: &Context<'_>) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
+        let (table, run) = (table(cx), hex_text(cx.run.id()));
+        let sql = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
+        );
+        match self.session.query(&sql).await {
+            Err(error) if error.code() == Some(NO_TABLE) => Ok(None),
+            rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
+        }
+    }
+
+    /// Saves the variables, where a later statement may need them: in the open transaction, or in one of its own.
+    pub(super) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        if !is_saved(cx) || self.done == usize::MAX {
+            return Ok(());
+        }
+        let values = self.values().await?;
+        let script = if values.has_secret { "NULL".to_owned() } else { hex_text(&values.script) };
+        let (table, run, Self { done, row_count, .. }) = (table(cx), hex_text(cx.run.id()), &self);
+        self.session.query(&format!("REPLACE INTO {table} VALUES ({run}, {done}, {row_count}, {script})")).await?;
+        if values.has_secret {
+            cx.session.secret.insert(self.done, values.script);
+        }
+        Ok(())
+    }
+
+    /// The variables and the last id as they are now.
+    pub(super) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
+        let names = texts(&self.session.query(NAMES).await?)?;
+        let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
+        Ok(SavedValues::of(&names, &values))
+    }
+
+    /// Runs the steps up to those of a statement, and enters its database.
+    pub(super) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
+        let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
+        let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+        self.advance(cx.plan, statement.index, passed).await?;
+        self.enter(statement.database.as_ref()).await
+    }
+
+    /// Runs the steps up to those of the statement `to`. Up to `passed` an earlier session has run them, and only the constant ones
+    /// run again.
+    pub(super) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
+        let from = self.done;
+        for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
+            let is_new = statement.index > passed;
+            for step in statement.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
+                self.step(step).await.map_err(|error| of_statement(error, statement))?;
+            }
+            self.done = statement.index;
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
+        /// ER_BAD_DB_ERROR.
+        const NOT_MADE_YET: u16 = 1049;
+        if step.sql.is_empty() {
+            return Err(not_kept());
+        }
+        match self.enter(step.database.as_ref()).await {
+            Err(error) if error.code() == Some(NOT_MADE_YET) && step.constant => {}
+            entered => entered?,
+        }
+        if step.constant {
+            return self.set(&step.sql).await;
+        }
+        self.execute(&step.sql, true).await.map(drop)
+    }
+
+    /// Runs a SET, and notes the character set that it leaves. Our own texts stay in utf8mb4.
+    async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
+        self.read_as_written().await?;
+        self.session.execute(sql, None).await?;
+        let sets = self.session.query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {AS_SENT}")).await?;
+        let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
+        (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
+        Ok(())
+    }
+
+    async fn read_as_written(&mut self) -> Result<(), ClusterError> {
+        if let Some(charset) = &self.charset {
+            self.session.query(&format!("SET SESSION character_set_client = {charset}")).await?;
+        }
+        Ok(())
+    }
+
+    async fn enter(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
+        if let Some(name) = database.filter(|name| self.database.as_ref() != Some(name)) {
+            self.session.query(&format!("USE {}", quote_name(name))).await?;
+            self.database = Some(name.clone());
+        }
+        Ok(())
+    }
+
+    /// Sends a text of the migration, in its own character set. `looks_back`: it may ask for `ROW_COUNT()`.
+    pub(super) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
+        let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
+        self.read_as_written().await?;
+        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
+        if self.charset.is_some() && self.session.is_usable() {
+            self.session.query(AS_SENT).await?;
+        }
+        let outcome = outcome?;
+        self.row_count = i64::try_from(outcome.affected_rows).unwrap_or(i64::MAX);
+        Ok(outcome)
+    }
+
+    /// After a statement that may have dropped or made the default database.
+    pub(super) fn forget_database(&mut self) {
+        self.database = None;
+    }
+}
+
+/// Before a schema change: runs the steps that stand before it, on the schema that they were written for. Why that failed, where it did.
+pub(super) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
+    let last = *cx.statements().last()?;
+    let is_pending = |one: &PlannedStatement| one.steps.iter().any(|step| !step.constant);
+    let done = cx.session.open.as_ref().map_or(0, |open| open.done);
+    if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
+        return None;
+    }
+    let reached = async {
+        let mut open = MigrationSession::take(cx).await?;
+        open.reach(cx, last).await?;
+        open.save(cx).await?;
+        open.put_back(cx);
+        Ok::<_, ClusterError>(())
+    };
+    let error = reached.await.err()?;
+    Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
+}
+
+/// Runs the steps after the last statement: a condition among them may call for more.
+pub(super) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let plan = cx.plan;
+    let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+    if plan.statements.iter().any(|one| one.index > passed && one.steps.iter().any(|step| !step.constant)) {
+        let mut open = MigrationSession::take(cx).await?;
+        open.advance(plan, usize::MAX, passed).await?;
+        open.put_back(cx);
+    }
+    Ok(())
+}
+
+/// Ends the session. `for_good`: the run is over, and nothing of it needs to be kept.
+pub(super) async fn close(cx: &mut Context<'_>, for_good: bool) {
+    if let Some(open) = cx.session.open.take() {
+        open.session.close().await;
+    }
+    if for_good
+        && is_saved(cx)
+        && let Ok(mut session) = cx.nodes.session(0).await
+    {
+        // What stays does no harm.
+        let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
+        let _ = session.execute(&sql, Some(Duration::from_secs(10))).await;
+        session.close().await;
+    }
+}
+
+/// Whether a statement may need what only an earlier one could compute.
+pub(super) fn is_saved(cx: &Context<'_>) -> bool {
+    let carries = |one: &PlannedStatement| {
+        one.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
+            || one.rows.as_ref().is_some_and(|rows| rows.needs_session)
+    };
+    cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
+}
+
+/// Stored plans of format 2 have no steps: each statement lists all that its session needs.
+fn is_of_format_2(plan: &Plan) -> bool {
+    plan.statements.iter().all(|one| one.steps.is_empty()) && plan.statements.iter().any(|one| !one.session.is_empty())
+}
+
+fn table(cx: &Context<'_>) -> String {
+    format!("{}.{SAVED}", cx.run.writer.database())
+}
+
+fn not_kept() -> ClusterError {
+    ClusterError::Unsupported(NOT_KEPT.to_owned())
+}
+
+/// The server's error, with the statement at which the migration stands.
+fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
+    if let ClusterError::Server { message, .. } = &mut error {
+        *message = format!("{message} (at statement {}, {}:{})", statement.index, statement.file, statement.line);
+    }
+    error
+}
+
+fn texts(rows: &Rows) -> Result<Vec<Vec<Option<String>>>, ClusterError> {
+    rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
+}

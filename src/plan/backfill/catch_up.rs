@@ -1,0 +1,252 @@
+//! The list of backfills that may be replayed on a row that a client has written. What is not on it is never run twice.
+//!
+//! A replay sends the user's own UPDATEs, in their order, with the keys of these rows added. It gives a row what it would have got had the
+//! client come first, and overwrites nothing of the client's, where
+//! - each UPDATE may run in parts, and needs nothing of its session but the same settings as the others;
+//! - they set only columns that the migration has added, and these begin as they did the first time ([`replayed`]); or one column, in rows
+//!   where it is NULL ([`filled`]);
+//! - no other statement has changed what they read, or has read what they set.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::history::{ColumnName, RowChange};
+use super::watch::{Replay, ReplayedUpdate, Writes};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
+use crate::plan::Draft;
+use crate::plan::facts::TableName;
+use crate::queries::{Parts, Thing, UpdateShape, Verb};
+use crate::sql::quote_name;
+
+/// The columns that the migration has added.
+type Added = BTreeMap<ColumnName, Column>;
+
+/// An UPDATE that can run on single rows.
+#[derive(Clone, Debug)]
+pub(super) struct Backfill {
+    update: ReplayedUpdate,
+    shape: UpdateShape,
+    /// The settings and the default database.
+    session: (Vec<String>, Option<String>),
+    /// The columns of its table, in lower case, and whether each has ON UPDATE.
+    columns: Vec<(String, bool)>,
+}
+
+impl Backfill {
+    pub(super) fn of(draft: &Draft, shape: UpdateShape, table: &Table) -> Option<Self> {
+        let parts = draft.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
+        Some(Self {
+            update: ReplayedUpdate { sql: draft.sql.clone(), parts },
+            shape,
+            session: (draft.session.clone(), draft.database.clone()),
+            columns: table.columns.iter().map(|column| (column.name.to_lowercase(), column.on_update_now)).collect(),
+        })
+    }
+
+    /// The columns by which its rows are found, in lower case.
+    pub(super) fn keys(&self) -> impl Iterator<Item = String> {
+        self.update.parts.key.iter().map(|column| column.name.to_lowercase())
+    }
+
+    /// The UPDATE without its condition.
+    fn on_every_row(&self) -> ReplayedUpdate {
+        let (from, _) = self.update.parts.condition;
+        let sql = format!("{} TRUE", &self.update.sql[..from]);
+        ReplayedUpdate { parts: Parts { condition: (from, sql.len()), ..self.update.parts.clone() }, sql }
+    }
+}
+
+/// How some UPDATEs are replayed.
+#[derive(Clone, Debug)]
+pub(super) struct CatchUp {
+    /// Their table, in lower case.
+    pub(super) table: TableName,
+    /// The first of them.
+    pub(super) from: usize,
+    /// The writes after which a row needs them again.
+    pub(super) writes: Writes,
+    pub(super) replay: Replay,
+    /// The columns that are set to NULL first.
+    pub(super) emptied: BTreeSet<ColumnName>,
+}
+
+/// The row changes that hang together with this one through added columns, and how they are replayed, where they can be.
+pub(super) fn replayed(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, Option<CatchUp>) {
+    let (chain, places) = chain(changes, added, at);
+    let catch_up = backfills(changes, &chain, &places).and_then(|backfills| recomputed(&backfills, &places, added));
+    (chain, catch_up)
+}
+
+/// How a column is filled again where it is NULL.
+pub(super) fn filled(changes: &[RowChange], added: &Added, place: &ColumnName) -> Option<CatchUp> {
+    let sets = |at: &usize| changes[*at].places().any(|set| set == *place);
+    let chain: BTreeSet<usize> = (0..changes.len()).filter(sets).collect();
+    let mut catch_up = match added.get(place) {
+        // Clients do not know it, so their rows get its default.
+        Some(column) if column.default != ColumnDefault::Null => return None,
+        Some(_) => replayed(changes, added, *chain.first()?).1?,
+        None => {
+            let backfills = backfills(changes, &chain, &BTreeSet::from([place.clone()]))?;
+            catch_up(&backfills, backfills.iter().map(|(_, one)| one.update.clone()).collect())?
+        }
+    };
+    catch_up.replay.where_null = Some(place.1.clone());
+    Some(catch_up)
+}
+
+/// The UPDATEs that set added columns which this one sets or reads, and so on; and these columns.
+fn chain(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, BTreeSet<ColumnName>) {
+    let made = |at: usize| changes[at].places().filter(|place| added.contains_key(place));
+    let mut chain = BTreeSet::from([at]);
+    loop {
+        let places: BTreeSet<ColumnName> = chain.iter().flat_map(|at| made(*at)).collect();
+        let is_tied = |at: &usize| {
+            let feeds =
+                |place: ColumnName| places.contains(&place) || chain.iter().any(|one| changes[*one].reads(&place));
+            made(*at).any(feeds) || made(*at).next().is_some() && places.iter().any(|place| changes[*at].reads(place))
+        };
+        let tied: Vec<usize> = (0..changes.len()).filter(|at| !chain.contains(at) && is_tied(at)).collect();
+        if tied.is_empty() {
+            return (chain, places);
+        }
+        chain.extend(tied);
+    }
+}
+
+/// The changes of a chain, where each is a backfill of one table that sets nothing but `places`, and no other statement is in the way.
+fn backfills<'a>(
+    changes: &'a [RowChange],
+    chain: &BTreeSet<usize>,
+    places: &BTreeSet<ColumnName>,
+) -> Option<Vec<(&'a RowChange, &'a Backfill)>> {
+    let all: Option<Vec<_>> = chain.iter().map(|at| Some((&changes[*at], changes[*at].backfill.as_ref()?))).collect();
+    let all = all?;
+    let (first, first_backfill) = *all.first()?;
+    let fits = |(wrote, backfill): &(&RowChange, &Backfill)| {
+        !wrote.has_ended()
+            && wrote.tables == first.tables
+            && backfill.session == first_backfill.session
+            && backfill.update.parts.key == first_backfill.update.parts.key
+            && wrote.places().all(|place| places.contains(&place))
+    };
+    let mut later = (*chain.first()?..changes.len()).filter(|at| !chain.contains(at)).map(|at| &changes[at]);
+    let is_in_the_way = |other: &RowChange| {
+        let uses_them = other.verb != Some(Verb::Delete) && places.iter().any(|place| other.reads(place));
+        uses_them || all.iter().any(|(wrote, _)| is_outdated(wrote, other))
+    };
+    (!places.is_empty() && all.iter().all(fits) && !later.any(is_in_the_way)).then_some(all)
+}
+
+/// Whether `later` has changed what a backfill reads or sets.
+fn is_outdated(wrote: &RowChange, later: &RowChange) -> bool {
+    let is_read = |table: &TableName| wrote.reads.of(&Thing::Table(table.clone())).is_some();
+    match later.verb {
+        None => true,
+        Some(Verb::Update) if later.sets.is_empty() => later.tables.iter().any(is_read),
+        Some(Verb::Update) => later.places().any(|place| wrote.reads(&place)),
+        // Other rows of its own table are nothing to it.
+        Some(_) => later.tables.iter().any(|table| !wrote.tables.contains(table) && is_read(table)),
+    }
+}
+
+/// Replays backfills of added columns. A column that an UPDATE reads or may pass over is given its first value before.
+fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnName>, added: &Added) -> Option<CatchUp> {
+    let (mut set, mut reset, mut updates) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for (wrote, backfill) in backfills {
+        let is_new = |place: &ColumnName| !set.contains(place) && !reset.contains(place);
+        // `SET c = .. WHERE c IS NULL` met every row the first time.
+        let was_null = |column: &String| {
+            let place = wrote.places().find(|place| place.1 == *column);
+            place.is_some_and(|place| is_new(&place) && added[&place].default == ColumnDefault::Null)
+        };
+        let fills_all = backfill.shape.only_where_null.as_ref().filter(|column| was_null(column));
+        let is_total = backfill.update.parts.shown.is_none() && (!backfill.shape.has_condition || fills_all.is_some());
+        let is_needed = |place: &&ColumnName| {
+            let is_read = wrote.reads(place) && fills_all != Some(&place.1);
+            is_new(place) && (is_read || !is_total && wrote.sets.contains(&place.1))
+        };
+        let needed: Vec<ColumnName> = places.iter().filter(is_needed).cloned().collect();
+        updates.push(if fills_all.is_some() { backfill.on_every_row() } else { backfill.update.clone() });
+        reset.extend(needed);
+        set.extend(wrote.places());
+    }
+    let (first, backfill) = *backfills.first()?;
+    if !reset.is_empty() {
+        let begun = |place: &ColumnName| Some(format!("{} = {}", quote_name(&place.1), first_value(&added[place])?));
+        let stamps = backfill.columns.iter().filter(|(_, stamps)| *stamps);
+        let kept = stamps.map(|(name, _)| Some(format!("{0} = {0}", quote_name(name))));
+        let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
+        let parts = &backfill.update.parts;
+        let sql = format!("UPDATE {} SET {}", parts.table.quoted(), assignments.join(", "));
+        let parts = Parts { shown: None, condition: (sql.len(), sql.len()), ..parts.clone() };
+        updates.insert(0, ReplayedUpdate { sql, parts });
+    }
+    let is_source = |name: &String| {
+        let place = (first.tables[0].clone(), name.clone());
+        !places.contains(&place) && backfills.iter().any(|(wrote, _)| wrote.reads(&place))
+    };
+    let columns = backfills.iter().flat_map(|(_, one)| &one.columns).map(|(name, _)| name.clone());
+    // A row with another key may have passed the parts by.
+    let sources: BTreeSet<String> = columns.filter(is_source).chain(backfill.keys()).collect();
+    // A client that knows the new columns keeps them right itself.
+    let untouched = places.iter().filter_map(|place| {
+        first_value(&added[place]).map(|value| format!("NEW.{} <=> {value}", quote_name(&place.1)))
+    });
+    let writes = Writes {
+        insert: Some(untouched.chain(["TRUE".to_owned()]).collect::<Vec<_>>().join(" AND ")),
+        update: Some(format!("({}) AND NOT ({})", changed(&sources), changed(places.iter().map(|place| &place.1)))),
+        delete: None,
+    };
+    let emptied = reset.into_iter().filter(|place| added[place].default == ColumnDefault::Null).collect();
+    Some(CatchUp { writes, emptied, ..catch_up(backfills, updates)? })
+}
+
+fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>) -> Option<CatchUp> {
+    let (first, _) = backfills.first()?;
+    Some(CatchUp {
+        table: first.tables.first()?.clone(),
+        from: first.statement,
+        writes: Writes::default(),
+        replay: Replay { statement: first.statement, updates, where_null: None },
+        emptied: BTreeSet::new(),
+    })
+}
+
+/// What an added column holds in the rows that were there, as a literal.
+fn first_value(column: &Column) -> Option<String> {
+    match &column.default {
+        ColumnDefault::None if column.nullable || column.generated.is_some() || column.auto_increment => None,
+        ColumnDefault::None => match &column.data_type.base {
+            BaseType::Char | BaseType::VarChar => Some("''".to_owned()),
+            base if base.is_numeric() => Some("0".to_owned()),
+            _ => None,
+        },
+        _ => literal_default(column),
+    }
+}
+
+/// The default of a column, where a stored value equals it for certain.
+fn literal_default(column: &Column) -> Option<String> {
+    match &column.default {
+        ColumnDefault::Null => Some("NULL".to_owned()),
+        // Beside other values b'0' is a text, and 0.1 is no FLOAT.
+        ColumnDefault::Literal(text) if !matches!(column.data_type.base, BaseType::Bit | BaseType::Float) => {
+            Some(text.clone())
+        }
+        _ => None,
+    }
+}
+
+/// The condition that an INSERT may have given the column a value.
+pub(super) fn is_not_default(column: &Column) -> String {
+    let name = quote_name(&column.name);
+    literal_default(column).map_or_else(|| "TRUE".to_owned(), |value| format!("NOT (NEW.{name} <=> {value})"))
+}
+
+/// The condition that an UPDATE has changed one of these columns. A collation calls texts equal that are not, and the text of a FLOAT
+/// lacks digits, so both are compared.
+pub(super) fn changed<'a>(columns: impl IntoIterator<Item = &'a String>) -> String {
+    let one = |name: &String| {
+        format!("NOT (NEW.{0} <=> OLD.{0} AND CAST(NEW.{0} AS BINARY) <=> CAST(OLD.{0} AS BINARY))", quote_name(name))
+    };
+    columns.into_iter().map(one).collect::<Vec<_>>().join(" OR ")
+}

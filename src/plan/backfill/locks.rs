@@ -1,0 +1,68 @@
+//! LOCK TABLES. A lock holds on one node, and a schema change would wait for it. A migration that locks has asked that nobody writes,
+//! so a fence on every node stands in for the lock.
+
+use super::watch::{Purpose, WantedWatch, Writes};
+use crate::ddl::ast::Kind;
+use crate::ddl::model::{Catalog, Lookup};
+use crate::plan::facts::TableName;
+use crate::plan::{Draft, Part};
+use crate::sql::{comma_separated, tokens};
+
+/// Gives the last statement under each lock its watches. `today` is what clients know.
+pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
+    for start in 0..drafts.len() {
+        if drafts[start].kind != Kind::LockTables {
+            continue;
+        }
+        let end = (start + 1..drafts.len()).find(|at| unlocks(&drafts[*at]));
+        let under = &drafts[start + 1..end.unwrap_or(drafts.len())];
+        let mut working = under.iter().filter(|draft| rests_on_lock(draft));
+        // One statement is atomic by itself, unless it runs in parts. A lock without an end is a migration tool's, which sends more.
+        let needed = match (working.next(), working.next()) {
+            (Some(only), None) => end.is_none() || only.part == Part::Rows,
+            (first, _) => first.is_some(),
+        };
+        let Some(last) = under.iter().rfind(|draft| matches!(draft.part, Part::Change | Part::Rows)).filter(|_| needed)
+        else {
+            continue;
+        };
+        let (from, until) = (drafts[start].index, last.index);
+        let is_known = |table: &TableName| !matches!(today.table(Some(&table.database), &table.table), Lookup::Absent);
+        let watch =
+            |table| WantedWatch { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None };
+        let watches: Vec<WantedWatch> = tables(&drafts[start]).into_iter().filter(is_known).map(watch).collect();
+        drafts[until - 1].watches.extend(watches);
+    }
+}
+
+/// Whether the server gives the locks back at this statement.
+fn unlocks(draft: &Draft) -> bool {
+    let begins =
+        || tokens(&draft.sql, draft.dialect).first().is_some_and(|word| word.is_any(&draft.sql, &["BEGIN", "START"]));
+    matches!(draft.kind, Kind::LockTables | Kind::UnlockTables) || draft.kind == Kind::Transaction && begins()
+}
+
+/// Whether a write of a client between this statement and another one could matter. It does not for the rows of a dump, and the
+/// DISABLE KEYS around them.
+fn rests_on_lock(draft: &Draft) -> bool {
+    match draft.part {
+        Part::Rows => !draft.lists || draft.rows.as_ref().is_some_and(|rows| rows.needs_session),
+        Part::Change => !draft.switches_keys,
+        _ => draft.steps.iter().any(|step| !step.constant),
+    }
+}
+
+/// The tables of `LOCK TABLES a WRITE, d.b AS c READ`, each once.
+fn tables(draft: &Draft) -> Vec<TableName> {
+    let (sql, tokens) = (&draft.sql, tokens(&draft.sql, draft.dialect));
+    let mut found: Vec<TableName> = Vec::new();
+    for words in comma_separated(tokens.get(2..).unwrap_or_default()) {
+        let name = |at: usize| words.get(at).map(|token| token.unquoted(sql, draft.dialect).into_owned());
+        let named = match words.get(1).is_some_and(|dot| dot.is_punct(b'.')) {
+            true => name(0).zip(name(2)),
+            false => draft.database.clone().zip(name(0)),
+        };
+        found.extend(named.map(|(database, table)| TableName::new(database, table)).filter(|new| !found.contains(new)));
+    }
+    found
+}

@@ -1,0 +1,14 @@
+//! Row changes in a migration: their transactions, and what becomes of the writes of clients meanwhile.
+
+mod catch_up;
+mod history;
+mod locks;
+mod transactions;
+mod watch;
+
+pub(super) use history::RowHistory;
+pub(super) use locks::locked;
+pub(super) use transactions::{Transactions, divided, needs, tables, units};
+pub(super) use watch::watches;
+pub(crate) use watch::{OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};
+pub use watch::{Replay, ReplayedUpdate, WantedWatch, Watch};

@@ -1,0 +1,169 @@
+//! Row changes in a migration: which statements run in one transaction, and which may run in parts.
+
+use crate::ddl::Reason;
+use crate::ddl::ast::{Body, Kind, Statement};
+use crate::ddl::model::{BaseType, Catalog, Column};
+use crate::plan::facts::TableName;
+use crate::plan::{Draft, Level, Need, Part, Right, When};
+use crate::queries::{Change, Name, Parts, Verb, parts};
+use crate::sql::{Dialect, tokens};
+
+/// The transaction that the statements so far leave open.
+#[derive(Clone, Debug, Default)]
+pub(in crate::plan) struct Transactions {
+    /// The BEGIN of it.
+    pub(in crate::plan) begun: Option<usize>,
+    /// `autocommit` is off.
+    manual: bool,
+    /// The first row change that is not committed yet.
+    pending: Option<usize>,
+}
+
+impl Transactions {
+    /// Follows a statement. `index` is its number.
+    pub(in crate::plan) fn follow(
+        &mut self,
+        tree: &Statement,
+        text: &str,
+        dialect: Dialect,
+        part: &Part,
+        index: usize,
+    ) {
+        let begins = |words: &[&str]| tokens(text, dialect).first().is_some_and(|first| first.is_any(text, words));
+        match (part, tree.kind, &tree.body) {
+            (Part::Rows, ..) if self.manual || self.begun.is_some() => drop(self.pending.get_or_insert(index)),
+            (Part::Change, ..) | (_, Kind::LockTables, _) => (self.begun, self.pending) = (None, None),
+            (_, Kind::UnlockTables, _) if self.begun.is_none() => self.pending = None,
+            (_, Kind::Transaction, _) if begins(&["BEGIN", "START"]) => {
+                (self.begun, self.pending) = (Some(index), None)
+            }
+            (_, Kind::Transaction, _) if begins(&["COMMIT"]) => (self.begun, self.pending) = (None, None),
+            (Part::LeftOut(_), _, Body::Set(assignments)) => {
+                let is_off = |value: &str| {
+                    ["0", "OFF", "FALSE"].iter().any(|off| value.trim_matches('\'').eq_ignore_ascii_case(off))
+                };
+                let was = std::mem::replace(&mut self.manual, assignments.iter().any(|one| is_off(one.value.of(text))));
+                if was && !self.manual {
+                    (self.begun, self.pending) = (None, None);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The first row change that a server would take back at the end of the session, and why it is refused.
+    pub(in crate::plan) fn never_committed(&self) -> Option<(usize, Reason)> {
+        let text = "Its transaction has no COMMIT, so a server would take it back at the end. Add COMMIT.";
+        Some((self.pending?, Reason::new("not-committed", text)))
+    }
+}
+
+/// How `change` is divided on the tables as they are at this point, or why it cannot be.
+pub(in crate::plan) fn divided(
+    change: &Change,
+    text: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+    catalog: &Catalog,
+) -> Result<Parts, String> {
+    let (written, table) = &change.divisible.as_ref().map_err(ToString::to_string)?.by;
+    if change.reads_its_own(database) {
+        return Err("it reads the table that it changes".to_owned());
+    }
+    let known = |(written, table): &Name| {
+        let database = written.as_deref().or(database)?;
+        Some((TableName::new(database, table), catalog.table(Some(database), table).table()?.clone()))
+    };
+    // A view may read anything, including the same table.
+    if let Some((_, other)) = change.named.iter().find(|name| known(name).is_none()) {
+        return Err(format!("`{other}` is no table that is known"));
+    }
+    let Some((name, by)) = known(&(written.clone(), table.clone())) else {
+        return Err(format!("`{table}` is not known"));
+    };
+    // Each INSERT .. SELECT reserves up to twice as many numbers as it uses.
+    let is_scarce =
+        |column: &Column| column.auto_increment && !matches!(column.data_type.base, BaseType::Int | BaseType::BigInt);
+    let filled = change.changed.iter().filter(|_| matches!(change.verb, Verb::Insert | Verb::Replace)).find_map(known);
+    if let Some((name, _)) = filled.filter(|(_, table)| table.columns.iter().any(is_scarce)) {
+        return Err(format!("parts would use up the AUTO_INCREMENT values of `{}`", name.table));
+    }
+    parts(change, text, dialect, name, &by)
+}
+
+/// The tables that these names stand for, those whose database is known.
+pub(in crate::plan) fn tables(names: &[Name], database: Option<&str>) -> Vec<TableName> {
+    let mut tables: Vec<TableName> = Vec::new();
+    for (written, table) in names {
+        let Some(database) = written.as_deref().or(database) else { continue };
+        let table = TableName::new(database, table);
+        if !tables.contains(&table) {
+            tables.push(table);
+        }
+    }
+    tables
+}
+
+/// What the account must be allowed.
+pub(in crate::plan) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
+    let privileges: &[&str] = match change.verb {
+        Verb::Insert => &["INSERT"],
+        Verb::Replace => &["INSERT", "DELETE"],
+        Verb::Update => &["UPDATE"],
+        Verb::Delete => &["DELETE"],
+    };
+    let need = |privilege: &str, table: TableName| Need {
+        any: vec![Right { privilege: privilege.to_owned(), on: Level::Table(table) }],
+        when: When::Always,
+        unsure: None,
+    };
+    let changed = tables(&change.changed, database);
+    let read = tables(&change.named, database).into_iter().filter(|table| !changed.contains(table));
+    let reads: Vec<Need> = read.map(|table| need("SELECT", table)).collect();
+    let changes = changed.iter().flat_map(|table| privileges.iter().map(|privilege| need(privilege, table.clone())));
+    changes.chain(reads).collect()
+}
+
+/// How many statements that change few rows share a transaction, and how many bytes of text.
+const TOGETHER: (usize, usize) = (200, 1 << 20);
+
+/// Numbers the transactions. Neighbours that change few rows share one, because each costs a look at all nodes.
+pub(in crate::plan) fn units(drafts: &mut [Draft]) {
+    let ends = |draft: &Draft| matches!(draft.part, Part::Change | Part::Foreign(_));
+    for session in drafts.split_mut(ends) {
+        let mut last = None;
+        for draft in session.iter_mut() {
+            let (index, few, length) = (draft.index, draft.few, draft.sql.len());
+            let Some(rows) = &mut draft.rows else { continue };
+            let open = rows.transaction;
+            let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
+            if let Some(last) = last.take().filter(|last: &Unit| last.takes(&unit)) {
+                unit = Unit { index: last.index, count: last.count + 1, length: last.length + length, ..unit };
+            }
+            rows.unit = unit.index;
+            // A part is a transaction of its own.
+            if open.is_some() {
+                rows.parts = None;
+            }
+            last = Some(unit);
+        }
+    }
+}
+
+/// A transaction so far.
+struct Unit {
+    index: usize,
+    open: Option<usize>,
+    few: bool,
+    count: usize,
+    length: usize,
+}
+
+impl Unit {
+    /// Whether the next statement belongs to the same transaction.
+    fn takes(&self, next: &Self) -> bool {
+        let begun = self.open.is_some() && self.open == next.open;
+        let small = self.count < TOGETHER.0 && self.length + next.length < TOGETHER.1;
+        begun || (self.few && next.few && small)
+    }
+}

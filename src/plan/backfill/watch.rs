@@ -1,0 +1,286 @@
+//! Triggers that watch what clients write between two statements of a migration.
+//!
+//! They do two things. They record the key of each row that a client writes, so that a backfill can be replayed on these rows and on no
+//! other. And they are a fence: while the run holds a named lock on the node, they refuse such a write with error 1205. A run that stops
+//! or dies lets go of the lock, so a fence never outlives it; the record goes on.
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::ddl::Reason;
+use crate::plan::facts::TableName;
+use crate::plan::{Draft, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Situation, Strategy, seconds};
+use crate::queries::Parts;
+use crate::sql::quote_name;
+
+/// Accepting this code lets what clients write during a long backfill be lost with its source.
+const COPIED_MEANWHILE: &str = "copied-meanwhile";
+/// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
+const LOCK_RELEASED: &str = "lock-released";
+/// The reason that says which writes fail, and for how long.
+pub(crate) const WRITES_FENCED: &str = "writes-fenced";
+/// A variable that is set in the sessions of the migration. The triggers let these pass.
+pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
+/// The table in the journal's database into which the triggers write.
+pub(crate) const WRITTEN_KEYS: &str = "written_key";
+
+/// Triggers on one table, from one statement to the one that this belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watch {
+    /// The name of its lock, and of its records.
+    pub name: String,
+    /// The table.
+    pub table: TableName,
+    /// The triggers are made before this statement.
+    pub from: usize,
+    /// The triggers.
+    pub triggers: Vec<GuardObject>,
+    /// They record the writes that they let pass. Those of LOCK TABLES do not.
+    pub records: bool,
+    /// What is run on the recorded rows. Then the fence is only up for the last moment; else all the time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Replay>,
+}
+
+/// The UPDATEs of a backfill, to be run again on rows that clients have written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replay {
+    /// The statement in whose database and settings they run.
+    pub statement: usize,
+    /// In order.
+    pub updates: Vec<ReplayedUpdate>,
+    /// Only rows are touched in which this column is NULL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub where_null: Option<String>,
+}
+
+/// One UPDATE of a [`Replay`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayedUpdate {
+    /// The text.
+    pub sql: String,
+    /// Where keys are put into it.
+    pub parts: Parts,
+}
+
+/// Conditions over NEW and OLD for each kind of write. `None`: no such write is meant.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Writes {
+    pub(super) insert: Option<String>,
+    pub(super) update: Option<String>,
+    pub(super) delete: Option<String>,
+}
+
+impl Writes {
+    pub(super) fn all() -> Self {
+        let any = || Some("TRUE".to_owned());
+        Self { insert: any(), update: any(), delete: any() }
+    }
+
+    fn by_event(&self) -> [(&'static str, Option<&str>); 3] {
+        [("INSERT", self.insert.as_deref()), ("UPDATE", self.update.as_deref()), ("DELETE", self.delete.as_deref())]
+    }
+}
+
+/// Why writes are watched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The migration has locked the table.
+    Lock,
+    /// A later statement takes away what a backfill has read.
+    Source {
+        /// That, in words.
+        what: String,
+        /// Its values are nowhere afterwards, or something else has its name.
+        for_good: bool,
+        /// Clients are not expected to have left it: it is copied, or its name stays.
+        in_use: bool,
+    },
+    /// A column that a backfill has filled becomes NOT NULL.
+    NotNull,
+}
+
+/// A watch that the statements call for, before methods and privileges are known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WantedWatch {
+    pub(super) table: TableName,
+    pub(super) from: usize,
+    pub(super) until: usize,
+    pub(super) purpose: Purpose,
+    /// The writes that must not pass the fence.
+    pub(super) fenced: Writes,
+    /// The writes after which a row needs the backfill again, and that backfill.
+    pub(super) replay: Option<(Writes, Replay)>,
+}
+
+/// What becomes of a wanted watch.
+enum Outcome {
+    Watched(Watch, Reason),
+    /// Nothing is watched, and the plan says so or need not.
+    Unwatched(Option<Reason>),
+    Refused(Reason),
+}
+
+/// Gives the statements the watches that these drafts want, or refuses a statement before which writes would be lost.
+pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
+    for (number, wanted) in drafts.iter().flat_map(|draft| &draft.watches).enumerate() {
+        let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
+        let outcome = wanted.outcome(number, within, situation);
+        let Some(statement) = within.last_mut().filter(|last| last.method != Method::Refuse) else { continue };
+        match outcome {
+            Outcome::Watched(watch, reason) => {
+                statement.watches.push(watch);
+                statement.reasons.extend(Some(reason).filter(|reason| !statement.reasons.contains(reason)));
+            }
+            Outcome::Unwatched(reason) => statement.reasons.extend(reason),
+            Outcome::Refused(reason) => {
+                statement.method = Method::Refuse;
+                (statement.open, statement.decided_by) = (vec![reason.code.clone()], vec![reason.code.clone()]);
+                statement.reasons.insert(0, reason);
+            }
+        }
+    }
+}
+
+impl WantedWatch {
+    /// The table.
+    pub fn table(&self) -> &TableName {
+        &self.table
+    }
+
+    /// `within` are the statements from the first to the last.
+    fn outcome(&self, number: usize, within: &[PlannedStatement], situation: &Situation<'_>) -> Outcome {
+        let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
+        let long = within.iter().any(is_large);
+        if let Some(why) = self.objection(within, situation) {
+            return self.without_triggers(long, &why, situation);
+        }
+        // A replay would run the triggers of the table once more.
+        let has_triggers = situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
+        let prefers_fence = has_triggers && !long && self.purpose != Purpose::NotNull;
+        let replay = self.replay.as_ref().filter(|_| !prefers_fence);
+        let reason = match (&self.purpose, replay) {
+            (_, Some(_)) => self.replayed(),
+            _ if self.fenced == Writes::default() => return Outcome::Unwatched(None),
+            (Purpose::Source { for_good: false, .. }, None) if long => return Outcome::Unwatched(None),
+            (Purpose::Source { in_use: true, .. }, None) if long => {
+                return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
+            }
+            (_, None) => self.fenced_for(within),
+        };
+        Outcome::Watched(self.watch(number, replay, situation.home), reason)
+    }
+
+    /// Why the table cannot have the triggers.
+    fn objection(&self, within: &[PlannedStatement], situation: &Situation<'_>) -> Option<String> {
+        if !situation.policy.allows(Strategy::Guards) {
+            return Some("The policy forbids triggers (`forbid` has `guards`).".to_owned());
+        }
+        if let Some(reason) = situation.no_triggers.get(&self.table) {
+            return Some(reason.text.clone());
+        }
+        let of_it = within.iter().filter(|one| one.rows.is_none() && one.tables.contains(&self.table));
+        of_it.into_iter().find_map(|one| {
+            let what = match one.method {
+                Method::PtOsc => "is copied by pt-online-schema-change",
+                _ if one.names.iter().any(|name| name.database != self.table.database) => "moves to another database",
+                _ => return None,
+            };
+            Some(format!("The table {what} in statement {}, and can have no triggers then.", one.index))
+        })
+    }
+
+    fn without_triggers(&self, long: bool, why: &str, situation: &Situation<'_>) -> Outcome {
+        let Self { table, from, .. } = self;
+        match &self.purpose {
+            Purpose::Lock if situation.accepts(LOCK_RELEASED) => Outcome::Unwatched(None),
+            Purpose::Lock => Outcome::Refused(Reason::new(
+                LOCK_RELEASED,
+                format!(
+                    "The migration locks {table}, and the run cannot keep writers out of it. {why} Stop the writers \
+                     yourself, and add --accept {LOCK_RELEASED}."
+                ),
+            )),
+            Purpose::Source { for_good: true, .. } if situation.accepts(COPIED_MEANWHILE) => Outcome::Unwatched(None),
+            Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(
+                COPIED_MEANWHILE,
+                format!(
+                    "Statement {from} fills many rows from {what}, which this statement takes away. What clients write \
+                     there meanwhile would be lost. {why} Run this statement as a migration of its own when no client \
+                     uses the old place any more, or accept the loss: --accept {COPIED_MEANWHILE}."
+                ),
+            )),
+            Purpose::Source { for_good: true, what, .. } => Outcome::Unwatched(Some(Reason::new(
+                WRITES_FENCED,
+                format!(
+                    "What clients write to {what} from statement {from} on is lost with it, as on a single server. {why}"
+                ),
+            ))),
+            // The rows are checked before the statement is sent.
+            Purpose::Source { .. } | Purpose::NotNull => Outcome::Unwatched(None),
+        }
+    }
+
+    fn replayed(&self) -> Reason {
+        let Self { table, from, .. } = self;
+        let text = format!(
+            "Triggers record which rows of {table} clients write from statement {from} on. The backfill is replayed on \
+             these rows, and on no other. In the last moment such writes fail with error 1205 and must be retried."
+        );
+        Reason::new("backfill-replayed", text)
+    }
+
+    fn fenced_for(&self, within: &[PlannedStatement]) -> Reason {
+        let total = within.iter().map(|one| one.estimate.total_seconds).sum::<Option<f64>>();
+        let time = total.map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
+        let (what, why) = match &self.purpose {
+            Purpose::Source { what, .. } => (what.clone(), "They would be lost with it."),
+            _ => (self.table.to_string(), "The migration has locked the table."),
+        };
+        let Self { from, until, .. } = self;
+        let text = format!(
+            "From statement {from} to statement {until}{time}, writes to {what} fail with error 1205 on every node. {why}"
+        );
+        Reason::new(WRITES_FENCED, text)
+    }
+
+    fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {
+        let Self { table, from, purpose, fenced, .. } = self;
+        let records = *purpose != Purpose::Lock;
+        // The lock of a table has one name, so that it lasts over the runs of a migration tool.
+        let digest = Sha256::digest(format!("{table} {}", if records { number + 1 } else { 0 }));
+        let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let name = format!("{GUARD_PREFIX}w{digest}");
+        let key = replay.and_then(|(_, replay)| replay.updates.first());
+        let key = key.map_or_else(String::new, |update| update.parts.literals_of_new());
+        // It comes before the look at the lock: who raises the fence waits for the records that are not committed yet.
+        let record = match records {
+            true => format!(
+                "INSERT INTO {}.{WRITTEN_KEYS} (watch, row_key) VALUES ('{name}', JSON_ARRAY({key})); ",
+                quote_name(home)
+            ),
+            false => String::new(),
+        };
+        let watched = replay.map_or(fenced, |(watched, _)| watched);
+        let trigger = |((event, watched), (_, fenced)): ((&str, Option<&str>), (&str, Option<&str>))| {
+            let trigger = format!("{name}_{}", event.to_ascii_lowercase());
+            // After the schema change a column that it names is gone (1054).
+            let create = format!(
+                "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN \
+                 DECLARE EXIT HANDLER FOR 1054, 1146 BEGIN END; \
+                 IF {OWN_SESSION} IS NULL AND ({}) THEN {record}\
+                 IF ({}) AND IS_USED_LOCK('{name}') IS NOT NULL THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, \
+                 MESSAGE_TEXT = 'A schema migration holds this table; try restarting transaction'; END IF; END IF; END",
+                quote_name(&table.database),
+                quote_name(&trigger),
+                table.quoted(),
+                watched?,
+                fenced.unwrap_or("FALSE"),
+            );
+            Some(GuardObject { database: table.database.clone(), name: trigger, create })
+        };
+        let triggers = watched.by_event().into_iter().zip(fenced.by_event()).filter_map(trigger).collect();
+        let replay = replay.map(|(_, replay)| replay.clone());
+        Watch { name, table: table.clone(), from: *from, triggers, records, replay }
+    }
+}

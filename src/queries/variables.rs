@@ -1,0 +1,128 @@
+//! What a text takes from its session, and what it leaves there.
+
+use std::collections::BTreeSet;
+
+use crate::ddl::ast::{Kind, is_volatile};
+use crate::sql::{Dialect, Span, Token, TokenKind, body, replaced, tokens};
+
+/// Functions whose value is left by an earlier statement of the session.
+const LEFT_BEHIND: &[&str] = &["FOUND_ROWS", "LASTVAL", "LAST_INSERT_ID", "ROW_COUNT"];
+/// Volatile functions that give the same in every session of one run.
+const OF_THE_RUN: &[&str] = &["current_role", "current_user", "database", "schema", "session_user", "user", "version"];
+
+/// How a text uses its session. Variables are the user's own, in lower case and without `@`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SessionUse {
+    /// Every variable that it names.
+    pub names: BTreeSet<String>,
+    /// Those that it reads.
+    pub reads: BTreeSet<String>,
+    /// Those that it may set.
+    pub sets: BTreeSet<String>,
+    /// It asks what an earlier statement did: `LAST_INSERT_ID()`, `ROW_COUNT()`, ...
+    pub looks_back: bool,
+    /// It reads the clock, or draws a random number.
+    pub is_volatile: bool,
+    /// It has a FROM, so it may read a table.
+    pub reads_tables: bool,
+}
+
+impl SessionUse {
+    /// Reads a statement, an expression or a stored program.
+    pub fn of(sql: &str, dialect: Dialect) -> Self {
+        let tokens = tokens(sql, dialect);
+        let punct = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
+        let mut found = Self::default();
+        // Within the list after INTO.
+        let mut into = false;
+        for (at, token) in tokens.iter().enumerate() {
+            if let Some(name) = variable(token, sql) {
+                let begins = at > 0 && (tokens[at - 1].is_word(sql, "SET") || punct(at - 1, b','));
+                let is_set = into || punct(at + 1, b':') || begins && punct(at + 1, b'=');
+                // After a comma `@a = 1` may be a comparison.
+                if !is_set || !into && punct(at - 1, b',') && !tokens[0].is_word(sql, "SET") {
+                    found.reads.insert(name.clone());
+                }
+                found.sets.extend(is_set.then(|| name.clone()));
+                found.names.insert(name);
+                continue;
+            }
+            into = token.is_word(sql, "INTO") || into && token.is_punct(b',');
+            if token.kind != TokenKind::Word {
+                continue;
+            }
+            let word = token.text(sql).to_ascii_lowercase();
+            let is_called = punct(at + 1, b'(') || word.starts_with("current_");
+            let looks_back = is_called && token.is_any(sql, LEFT_BEHIND);
+            found.looks_back |= looks_back;
+            found.is_volatile |= is_called && !looks_back && is_volatile(&word) && !OF_THE_RUN.contains(&word.as_str());
+            found.reads_tables |= word == "from";
+        }
+        found
+    }
+
+    /// Whether it would mean something else in a new session.
+    pub fn needs_session(&self) -> bool {
+        self.looks_back || !self.names.is_empty()
+    }
+}
+
+/// The user's variable that a token is.
+fn variable(token: &Token, sql: &str) -> Option<String> {
+    let name = token.text(sql);
+    let is_one = token.kind == TokenKind::Variable && !name.starts_with("@@");
+    is_one.then(|| name.trim_start_matches('@').trim_matches(['`', '\'', '"']).to_lowercase())
+}
+
+/// The statement with a number in the place of `ROW_COUNT()`. No statement can set that value, and any other one resets it. In a block
+/// only what comes first asks about the statement before the block.
+pub(crate) fn with_row_count(sql: &str, dialect: Dialect, count: i64) -> String {
+    let tokens = tokens(sql, dialect);
+    let mut end = u32::MAX;
+    if crate::ddl::parse(sql, dialect).kind == Kind::Compound {
+        let declares = |span: &Span| span.of(sql).get(..7).is_some_and(|word| word.eq_ignore_ascii_case("DECLARE"));
+        let first = body(sql, dialect).into_iter().find(|span| !declares(span)).map(|span| span.end);
+        let repeats = tokens.iter().find(|token| token.is_any(sql, &["LOOP", "REPEAT", "WHILE"]));
+        end = first.into_iter().chain(repeats.map(|word| word.span.start)).min().unwrap_or(end);
+    }
+    replaced(sql, &tokens, |at, token| {
+        let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
+        let is_built_in = token.span.start < end && token.is_word(sql, "ROW_COUNT") && (at == 0 || !is(at - 1, b'.'));
+        (is_built_in && is(at + 1, b'(') && is(at + 2, b')')).then(|| (3, format!("CAST({count} AS SIGNED)")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    fn dialect() -> Dialect {
+        Dialect::new(ServerVersion::new(10, 11, 19))
+    }
+
+    #[test]
+    fn variables_are_read_or_set() {
+        let words = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(" ");
+        for (sql, reads, sets) in [
+            ("SET @A = @b + 1, @c := 2", "b", "a c"),
+            ("SELECT a, b INTO @x, @`y` FROM t WHERE c = @z", "z", "x y"),
+            ("UPDATE t SET n = (@n := @n + 1)", "n", "n"),
+            ("INSERT INTO t VALUES (@@port, '@no', @yes)", "yes", ""),
+        ] {
+            let found = SessionUse::of(sql, dialect());
+            assert_eq!((words(&found.reads).as_str(), words(&found.sets).as_str()), (reads, sets), "{sql}");
+        }
+    }
+
+    #[test]
+    fn only_the_function_is_replaced() {
+        let sql = "INSERT INTO t (row_count) VALUES (ROW_COUNT( ) + d.row_count(), 'ROW_COUNT()')";
+        let expected = "INSERT INTO t (row_count) VALUES (CAST(7 AS SIGNED) + d.row_count(), 'ROW_COUNT()')";
+        assert_eq!(with_row_count(sql, dialect(), 7), expected);
+        let block = |first: &str| {
+            format!("BEGIN NOT ATOMIC DECLARE n INT; SET n = {first}; DELETE FROM t; SET n = ROW_COUNT(); END")
+        };
+        assert_eq!(with_row_count(&block("ROW_COUNT()"), dialect(), 7), block("CAST(7 AS SIGNED)"));
+    }
+}
