@@ -40,6 +40,7 @@ mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
+mod referee;
 mod report;
 mod resume;
 mod rows;
@@ -65,6 +66,7 @@ fn areas() -> Vec<Trial> {
         upgrade::tests(),
         uses::tests(),
         compat::tests(),
+        referee::tests(),
         faults::tests(),
         copy::tests(),
         demo::tests(),

@@ -99,7 +99,7 @@ pub fn slowest(count: usize) -> String {
     all.iter().take(count).map(|(took, name)| format!("{:7.1} s  {name}\n", took.as_secs_f64())).collect()
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -119,6 +119,13 @@ impl Deref for Shared {
 
     fn deref(&self) -> &Sandbox {
         self.0.as_ref().unwrap()
+    }
+}
+
+impl Shared {
+    /// Takes the cluster down, so that no other test gets it.
+    pub fn discard(&mut self) {
+        self.0 = None;
     }
 }
 
@@ -225,9 +232,10 @@ impl Ran {
 pub const BINARY: &str = env!("CARGO_BIN_EXE_schema");
 
 /// The program under test, with nothing of the caller's configuration, and without the terminal on which it would ask.
+/// `SCHEMA_TEST_BINARY=FILE` names another build, such as one in which a test must find a fault.
 pub fn program() -> Command {
     let mut command = Command::new("/usr/bin/setsid");
-    command.arg(BINARY);
+    command.arg(std::env::var_os("SCHEMA_TEST_BINARY").unwrap_or_else(|| BINARY.into()));
     for name in ["SCHEMA_CONFIG", "SCHEMA_SANDBOX", "SCHEMA_LOG", "MYSQL_PWD"] {
         command.env_remove(name);
     }

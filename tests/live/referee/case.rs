@@ -1,0 +1,119 @@
+//! A case: tables, a migration, and how it is run. One file holds it:
+//!
+//! ```text
+//! -- What it is about, in any number of lines.
+//! -- expect: run
+//! -- [tables]
+//! CREATE TABLE ..
+//! -- [migration]
+//! ALTER TABLE ..
+//! -- [client]
+//! One statement a line, sent round and round through the balancer during the run. {n} is the round, from 1.
+//! -- [after]
+//! One statement a line, sent at the end to the cluster and to the plain server. The answers must agree.
+//! ```
+//!
+//! | setting | meaning |
+//! |---|---|
+//! | `expect` | `run`; `run or refusal`; `failure`: the plain client fails, and so must the run |
+//! | `policy` | a line for `[policy]` |
+//! | `args` | more arguments of the command |
+//! | `through` | `migrate`, in the place of `apply` |
+//! | `zones` | the time zones of the three nodes; the plain server has the first |
+//! | `ignore` | columns that differ by nature, as `table.column`: they are compared between the nodes only |
+//! | `unless told` | a text: if the plan holds it, only the nodes are compared |
+//! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
+//! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, or `between`: each write before it, after it, or at an empty line in it |
+//! | `client may get` | errors that are right |
+
+use std::fmt;
+
+const SETTINGS: [&str; 11] = [
+    "expect",
+    "policy",
+    "args",
+    "through",
+    "zones",
+    "ignore",
+    "unless told",
+    "client starts",
+    "client stops",
+    "client twin",
+    "client may get",
+];
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Case {
+    pub about: Vec<String>,
+    pub settings: Vec<(String, String)>,
+    pub tables: String,
+    pub migration: String,
+    pub client: Vec<String>,
+    pub after: Vec<String>,
+}
+
+pub fn is_setting(key: &str) -> bool {
+    SETTINGS.contains(&key)
+}
+
+impl Case {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let (mut case, mut part) = (Self::default(), "");
+        for line in text.lines() {
+            if let Some(name) = line.strip_prefix("-- [").and_then(|rest| rest.strip_suffix(']')) {
+                part = name;
+                continue;
+            }
+            match part {
+                "tables" => case.tables += &format!("{line}\n"),
+                "migration" => case.migration += &format!("{line}\n"),
+                "client" | "after" | "" if line.is_empty() => {}
+                "client" => case.client.push(line.into()),
+                "after" => case.after.push(line.into()),
+                "" => {
+                    let line = line.strip_prefix("-- ").ok_or_else(|| format!("`{line}` is in no part"))?;
+                    match line.split_once(": ") {
+                        Some((key, value)) if is_setting(key) => case.settings.push((key.into(), value.into())),
+                        // Sentences begin with a capital, so this is a setting with a typing error.
+                        Some((key, _)) if key.bytes().all(|b| b.is_ascii_lowercase() || b == b' ') => {
+                            return Err(format!("`{key}` is no setting"));
+                        }
+                        _ => case.about.push(line.into()),
+                    }
+                }
+                other => return Err(format!("`{other}` is no part")),
+            }
+        }
+        Ok(case)
+    }
+
+    pub fn all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
+        self.settings.iter().filter(move |(name, _)| name == key).map(|(_, value)| value.as_str())
+    }
+
+    pub fn get<'a>(&'a self, key: &'a str) -> Option<&'a str> {
+        self.all(key).next()
+    }
+
+    pub fn words<'a>(&'a self, key: &'a str) -> Vec<&'a str> {
+        self.all(key).flat_map(str::split_whitespace).collect()
+    }
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for line in &self.about {
+            writeln!(out, "-- {line}")?;
+        }
+        for (key, value) in &self.settings {
+            writeln!(out, "-- {key}: {value}")?;
+        }
+        write!(out, "-- [tables]\n{}-- [migration]\n{}", self.tables, self.migration)?;
+        for (name, lines) in [("client", &self.client), ("after", &self.after)] {
+            if !lines.is_empty() {
+                writeln!(out, "-- [{name}]\n{}", lines.join("\n"))?;
+            }
+        }
+        Ok(())
+    }
+}

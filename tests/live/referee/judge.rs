@@ -1,0 +1,293 @@
+//! The verdict on one case: has the run left what the plain client leaves?
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+
+use super::case::Case;
+use super::run::{Run, abort, run};
+use super::servers::{DATABASE, Servers, Trouble, load};
+use super::snapshot::Snapshot;
+use super::twin::{Twin, answers};
+
+/// A case that takes longer hangs.
+const LONGEST: Duration = Duration::from_secs(300);
+/// Rates from past runs are forgotten after so many cases, and the journal stays small.
+const JOURNAL_KEPT_FOR: u32 = 50;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    /// It ran, and left the same.
+    Run,
+    /// The plain client runs it. The program does not, and has changed nothing.
+    Refused,
+    /// Both fail. The program has left the same, or has changed nothing.
+    Failed,
+    Different,
+    /// No comparison could be made: a fault of the case, or of the referee.
+    Broken,
+}
+
+pub struct Verdict {
+    pub outcome: Outcome,
+    pub text: String,
+    pub methods: BTreeSet<&'static str>,
+    /// How many statements the client has sent.
+    pub sent: usize,
+    /// All that the program has printed.
+    pub output: String,
+    /// The cluster cannot be trusted with another case.
+    spoilt: bool,
+}
+
+impl Verdict {
+    fn new(outcome: Outcome, text: String) -> Self {
+        Self { outcome, text, methods: BTreeSet::new(), sent: 0, output: String::new(), spoilt: false }
+    }
+
+    fn spoilt(outcome: Outcome, text: String) -> Self {
+        Self { spoilt: true, ..Self::new(outcome, text) }
+    }
+
+    /// The sort of difference, such as `rows` or `nodes`: the first word of the text.
+    pub fn symptom(&self) -> &str {
+        self.text.split([' ', ':']).next().unwrap_or_default()
+    }
+}
+
+/// Judges cases one after the other, and replaces a cluster that one of them has spoilt.
+#[derive(Default)]
+pub struct Judge {
+    servers: Option<Servers>,
+    cases: u32,
+}
+
+impl Judge {
+    async fn servers(&mut self) -> &Servers {
+        if self.servers.is_none() {
+            self.servers = Some(Servers::take().await);
+        }
+        self.servers.as_ref().unwrap()
+    }
+
+    /// Whether the plain client gets through the case; `None` if its tables do not load.
+    pub async fn is_valid(&mut self, case: &Case) -> Option<bool> {
+        let twin = Twin::make(self.servers().await.plain(), case, &case.migration, "", "").await;
+        Some(twin.ok()??.error.is_none())
+    }
+
+    pub async fn judge(&mut self, case: &Case) -> Verdict {
+        self.cases += 1;
+        let forget = self.cases.is_multiple_of(JOURNAL_KEPT_FOR);
+        let servers = self.servers().await;
+        let mut verdict = match tokio::time::timeout(LONGEST, play(servers, case, forget)).await {
+            Ok(Ok(verdict)) => verdict,
+            Ok(Err(trouble)) => match servers.lost().await.as_slice() {
+                [] => Verdict::new(Outcome::Broken, trouble.to_string()),
+                lost => Verdict::spoilt(Outcome::Different, format!("lost: {}; {trouble}", lost.join(", "))),
+            },
+            Err(_) => Verdict::spoilt(Outcome::Different, format!("hangs: no end after {} s", LONGEST.as_secs())),
+        };
+        if case.get("zones").is_some() {
+            // A cluster that is spoilt may not answer, and the plain server serves on.
+            verdict.spoilt |= servers.plain().execute("SET GLOBAL time_zone = DEFAULT").await.is_err();
+            verdict.spoilt = verdict.spoilt || servers.set_zones(&[]).await.is_err();
+        }
+        if verdict.spoilt {
+            self.servers.take().unwrap().cluster.discard();
+        }
+        verdict
+    }
+}
+
+async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, Trouble> {
+    let (nodes, ignored) = (servers.cluster.nodes(), case.words("ignore"));
+    let snapshots = || try_join_all(nodes.iter().map(|node| Snapshot::take(node, DATABASE, &ignored)));
+    if forget {
+        nodes[0].execute("DROP DATABASE IF EXISTS galera_schema").await?;
+    }
+    if case.get("zones").is_some() {
+        servers.set_zones(&case.words("zones")).await?;
+    }
+    load(&nodes[0], &case.tables).await?;
+    let before = snapshots().await?;
+    let run = run(&servers.cluster, case).await?;
+
+    let lost = servers.lost().await;
+    let mut verdict = if lost.is_empty() {
+        let after = snapshots().await;
+        match after {
+            Ok(after) => compare(servers, case, &run, &before, &after).await,
+            Err(trouble) => Err(trouble),
+        }
+        // The run may be open, and nothing is known of the nodes.
+        .unwrap_or_else(|trouble| Verdict::spoilt(Outcome::Broken, trouble.to_string()))
+    } else {
+        Verdict::spoilt(Outcome::Different, format!("lost: {}; {}", lost.join(", "), run.ending()))
+    };
+    // A node is voted out when it gets to the write set that it cannot apply, which may be after the run.
+    if verdict.outcome == Outcome::Broken
+        && let lost @ [_, ..] = servers.lost().await.as_slice()
+    {
+        verdict = Verdict::spoilt(Outcome::Different, format!("lost: {}; {}", lost.join(", "), run.ending()));
+    }
+    if !verdict.spoilt && ![0, 2, 3, 4, 5].contains(&run.code) {
+        // Under `migrate` the code is the client's, and mostly no run is open.
+        verdict.spoilt = !abort(&servers.cluster).await? && !is_idle(servers).await;
+    }
+    Ok(Verdict {
+        methods: run.methods(),
+        sent: run.ledger.sent,
+        output: format!("{}{}", run.said, run.events),
+        ..verdict
+    })
+}
+
+/// Whether all nodes serve as before a run. The journal is dropped, so that nothing of it holds up the next.
+async fn is_idle(servers: &Servers) -> bool {
+    let (cluster, limit) = (&servers.cluster, Duration::from_secs(5));
+    for node in cluster.nodes() {
+        let window = node.value("SELECT @@slave_type_conversions").await;
+        if node.wait_synced(limit).await.is_err() || !window.is_ok_and(|open| open.unwrap_or_default().is_empty()) {
+            return false;
+        }
+    }
+    cluster.haproxies()[0].wait_up(cluster.nodes(), limit).await.is_ok()
+        && cluster.nodes()[0].execute("DROP DATABASE IF EXISTS galera_schema").await.is_ok()
+}
+
+async fn compare(
+    servers: &Servers,
+    case: &Case,
+    run: &Run,
+    before: &[Snapshot],
+    after: &[Snapshot],
+) -> Result<Verdict, Trouble> {
+    let different = |found: Vec<String>| {
+        let end = if run.code == 0 { "exit 0".into() } else { run.ending() };
+        Verdict::new(Outcome::Different, format!("{}; {end}", found.join("; ")))
+    };
+    let migrate = case.get("through") == Some("migrate");
+    if !(0..=7).contains(&run.code) {
+        return Ok(different(vec!["crash".into()]));
+    }
+    let untouched = run.code != 0 && before == after;
+    if !untouched {
+        let others = servers.cluster.nodes().iter().zip(after).skip(1);
+        let unlike = others.flat_map(|(node, snapshot)| {
+            snapshot.unlike(&after[0]).into_iter().map(|text| format!("nodes differ: on {} {text}", node.name()))
+        });
+        let found: Vec<String> = unlike.collect();
+        if !found.is_empty() {
+            // The cause may be a setting that stays in an applier thread.
+            return Ok(Verdict { spoilt: true, ..different(found) });
+        }
+    }
+    let allowed = case.words("client may get");
+    let unforeseen = run.ledger.errors.iter().filter(|(code, _)| {
+        let code = code.to_string();
+        !allowed.contains(&code.as_str()) && !foretells(&run.said, &code)
+    });
+    let found: Vec<String> = unforeseen.map(|(code, text)| format!("client got {code}: {text}")).collect();
+    if !found.is_empty() {
+        return Ok(different(found));
+    }
+    if case.get("unless told").is_some_and(|text| run.said.contains(text)) {
+        return Ok(Verdict::new(if run.code == 0 { Outcome::Run } else { Outcome::Refused }, run.ending()));
+    }
+
+    let ours = (&after[0], answers(&servers.cluster.nodes()[0], case).await?);
+    if run.code != 0 && (migrate || (2..=5).contains(&run.code)) {
+        // `migrate` sees one statement at a time. Those before the one that it refuses have run.
+        let done = if migrate { lines_before_refusal(case, run) } else { Some(String::new()) };
+        let unchanged = match done {
+            _ if untouched && run.ledger.writes.is_empty() => true,
+            Some(done) => against_twins(servers, case, run, &done, &ours).await?.1.is_empty(),
+            None => false,
+        };
+        if unchanged {
+            let twin = Twin::make(servers.plain(), case, &case.migration, "", "").await?.unwrap();
+            let outcome = if twin.error.is_some() { Outcome::Failed } else { Outcome::Refused };
+            return Ok(Verdict::new(outcome, run.ending()));
+        }
+        if !migrate {
+            let (_, found) = against_twins(servers, case, run, "", &ours).await?;
+            return Ok(different([vec!["changed, though the exit code denies it".into()], found].concat()));
+        }
+    }
+    let (error, mut found) = against_twins(servers, case, run, &case.migration, &ours).await?;
+    match (&error, run.code) {
+        (Some(error), 0) => found.insert(0, format!("runs, and the plain client fails: {error}")),
+        (None, 1..) => found.insert(0, "stops, and the plain client does not".into()),
+        (Some(_), 1..) if untouched => found.clear(),
+        _ => {}
+    }
+    Ok(match error {
+        _ if !found.is_empty() => different(found),
+        Some(error) => Verdict::new(Outcome::Failed, error),
+        None => Verdict::new(Outcome::Run, String::new()),
+    })
+}
+
+/// Whether a plan says that statements will fail with this error.
+fn foretells(plan: &str, code: &str) -> bool {
+    let words: Vec<&str> = plan.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    words.windows(2).any(|pair| matches!(pair[0], "error" | "errors" | "with" | "or" | "and") && pair[1] == code)
+}
+
+fn lines_before_refusal(case: &Case, run: &Run) -> Option<String> {
+    let line = run.said.lines().find(|line| line.starts_with("ERROR ") && line.contains("is refused"))?;
+    let number: usize = line.split_once(" at line ")?.1.split(':').next()?.parse().ok()?;
+    Some(case.migration.split_inclusive('\n').take(number.saturating_sub(1)).collect())
+}
+
+/// The plain client's error on `migration`, and what differs from all that it may leave beside the client's writes.
+async fn against_twins(
+    servers: &Servers,
+    case: &Case,
+    run: &Run,
+    migration: &str,
+    (snapshot, answers): &(&Snapshot, Vec<String>),
+) -> Result<(Option<String>, Vec<String>), Trouble> {
+    let script = |sure: bool| -> String {
+        let writes = run.ledger.writes.iter().filter(|write| !sure || write.acknowledged.is_some());
+        writes.map(|write| format!("{};\n", write.sql)).collect()
+    };
+    let mut scripts = vec![script(true), script(false)];
+    scripts.dedup();
+    let moments = match case.get("client twin").unwrap_or("before") {
+        _ if run.ledger.writes.is_empty() || migration.is_empty() => vec![migration.len()],
+        "before" => vec![0],
+        "after" => vec![migration.len()],
+        "between" => {
+            [0, migration.len()].into_iter().chain(migration.match_indices("\n\n").map(|(at, _)| at)).collect()
+        }
+        "never" => {
+            let twin = Twin::make(servers.plain(), case, migration, "", "").await?.unwrap();
+            return Ok((twin.error, snapshot.definitions_unlike(&twin.snapshot)));
+        }
+        other => return Err(format!("`{other}` is no `client twin`").into()),
+    };
+    // Twins are made only until all is explained.
+    let (mut twins, mut found) = (Vec::new(), Vec::new());
+    for (at, writes) in moments.iter().flat_map(|at| scripts.iter().map(move |writes| (*at, writes))) {
+        let (first, rest) = migration.split_at(at);
+        let Some(twin) = Twin::make(servers.plain(), case, first, writes, rest).await? else { continue };
+        twins.push(twin);
+        found = snapshot.unexplained(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>());
+        for (at, (sql, answer)) in case.after.iter().zip(answers).enumerate() {
+            if twins.iter().all(|twin| twin.answers[at] != *answer) {
+                found.push(format!(
+                    "answer to `{sql:.80}`: {answer:.150} in the place of {:.150}",
+                    twins[0].answers[at]
+                ));
+            }
+        }
+        if found.is_empty() {
+            break;
+        }
+    }
+    let first = twins.into_iter().next().ok_or("the plain server takes the client's writes at no moment")?;
+    Ok((first.error, found))
+}

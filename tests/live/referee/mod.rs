@@ -1,0 +1,128 @@
+//! The referee: a run leaves on every node the definitions and rows that the plain `mariadb` client leaves on a server
+//! without Galera, or it changes nothing. With a client that writes, no write is lost and no valid statement fails.
+//!
+//! It judges the cases in `fixtures/rows`, and migrations that are generated from a seed. `tests/referee` runs as many of
+//! these as wanted.
+
+mod case;
+mod client;
+mod judge;
+mod recipe;
+mod run;
+pub mod servers;
+mod shapes;
+mod shrink;
+pub mod snapshot;
+mod trial;
+mod twin;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use libtest_mimic::Trial;
+
+use self::case::Case;
+use self::judge::{Judge, Outcome};
+use self::recipe::Recipe;
+use crate::support::{block_on, trial};
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows");
+/// How many migrations are generated among the other live tests.
+const QUICK: u64 = 120;
+/// Of a hundred generated migrations, so many must run: to refuse is not enough.
+const MUST_RUN: usize = 85;
+
+pub fn tests() -> Vec<Trial> {
+    if let Ok(named) = std::env::var("SCHEMA_REFEREE_CASES") {
+        return named.lines().map(|file| of_file(file.into(), true)).collect();
+    }
+    if let Some(count) = number("COUNT") {
+        // It takes longer than `trial` allows.
+        return vec![Trial::test("referee::long_trial", move || block_on(long_trial(count)).map_err(Into::into))];
+    }
+    let mut tests = vec![trial("referee::generated_migrations_leave_the_same_rows", quick_trial)];
+    tests.extend(files(Path::new(FIXTURES), "sql").into_iter().map(|file| of_file(file, false)));
+    tests
+}
+
+fn of_file(file: PathBuf, loud: bool) -> Trial {
+    let name = file.file_stem().unwrap().to_string_lossy().replace('-', "_");
+    trial(&format!("referee::case::{name}"), move || async move {
+        let case = Case::parse(&std::fs::read_to_string(&file).unwrap())?;
+        let expected: &[Outcome] = match case.get("expect") {
+            Some("run") => &[Outcome::Run],
+            Some("run or refusal") => &[Outcome::Run, Outcome::Refused],
+            Some("failure") => &[Outcome::Failed],
+            other => return Err(format!("{other:?} cannot be expected")),
+        };
+        let verdict = Judge::default().judge(&case).await;
+        let line = format!("{} {:?} {}", trial::word(verdict.outcome), verdict.methods, verdict.text);
+        if loud {
+            eprintln!("{}{name}: {line}", verdict.output);
+        }
+        if !expected.contains(&verdict.outcome) {
+            return Err(line);
+        }
+        if verdict.outcome == Outcome::Run && !case.client.is_empty() && verdict.sent == 0 {
+            return Err("The client has sent nothing, so the case has shown nothing.".into());
+        }
+        Ok(())
+    })
+}
+
+fn generated(first: u64, count: u64) -> trial::Trial {
+    trial::Trial {
+        seeds: first..first + count,
+        clusters: 1,
+        limit: Duration::MAX,
+        shrinking: 20,
+        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("referee"),
+        shapes: shapes::read(&Path::new(FIXTURES).join("shapes")),
+    }
+}
+
+async fn quick_trial() -> Result<(), String> {
+    let totals = trial::Trial { clusters: 2, shrinking: 6, ..generated(1, QUICK) }.run().await;
+    for method in ["toi", "rsu", "guards", "new-column", "pt-osc", "rows"] {
+        assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
+    }
+    conclude(&totals)
+}
+
+async fn long_trial(count: u64) -> Result<(), String> {
+    let usual = generated(number("SEED").unwrap_or(1), count);
+    let trial = trial::Trial {
+        clusters: number("CLUSTERS").unwrap_or(4),
+        limit: number("SECONDS").map_or(usual.limit, Duration::from_secs),
+        shrinking: number("SHRINK").unwrap_or(usual.shrinking),
+        folder: std::env::var_os("SCHEMA_REFEREE_OUT").map_or(usual.folder.clone(), Into::into),
+        ..usual
+    };
+    if number("SHOW").is_some() {
+        trial.seeds.for_each(|seed| eprintln!("{}", Recipe::draw(seed, &trial.shapes).case()));
+        return Ok(());
+    }
+    conclude(&trial.run().await)
+}
+
+fn conclude(totals: &trial::Totals) -> Result<(), String> {
+    eprint!("{}", totals.table());
+    match totals.faults.as_slice() {
+        [] if totals.percent_run() >= MUST_RUN => Ok(()),
+        [] => Err(format!("{} % of the migrations ran, and {MUST_RUN} % must.", totals.percent_run())),
+        [first, ..] => Err(format!("{} migrations were different or broken. The first: {first}", totals.faults.len())),
+    }
+}
+
+fn number(name: &str) -> Option<u64> {
+    let name = format!("SCHEMA_REFEREE_{name}");
+    std::env::var(&name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
+}
+
+/// The files of a folder that end so, in order.
+fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let all = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let mut files: Vec<PathBuf> = all.filter(|file| file.extension().is_some_and(|end| end == extension)).collect();
+    files.sort();
+    files
+}

@@ -1,0 +1,224 @@
+//! The definitions and rows that one server holds, and how two of these differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use galera_schema::sandbox::Node;
+use galera_schema::sql::quote_name;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
+
+use super::servers::{Trouble, session};
+
+/// What `keep_dropped` hides from the application begins with this.
+const KEPT: &str = "galera_schema_kept_";
+
+/// Tables, views, triggers and routines by name.
+#[derive(Debug, Default, PartialEq)]
+pub struct Snapshot(BTreeMap<String, Object>);
+
+#[derive(Debug, Default, PartialEq)]
+struct Object {
+    definition: Vec<String>,
+    columns: Vec<String>,
+    /// Where the primary key is in `columns`; empty without one, or where a part of it is ignored.
+    key: Vec<usize>,
+    /// Sorted. Each row as values in hexadecimal between commas, twice: first as every server must have it, without
+    /// ignored columns and with `now` for the clock; then these values too, as every node must have them.
+    rows: Vec<(String, String)>,
+}
+
+impl Snapshot {
+    /// `ignored` are columns as `table.column`.
+    pub async fn take(node: &Node, database: &str, ignored: &[&str]) -> Result<Self, Trouble> {
+        let mut conn = session(node).await?;
+        // One wait for the apply queue is enough: nobody writes while this is taken.
+        conn.query_drop("SELECT 1; SET wsrep_sync_wait = 0").await?;
+        conn.query_drop(format!("USE {}", quote_name(database))).await?;
+        let tables: Vec<(String, String)> = conn.query("SHOW FULL TABLES").await?;
+        let mut objects = BTreeMap::new();
+        for (name, kind) in tables.into_iter().filter(|(name, _)| !name.starts_with(KEPT)) {
+            let object = table(&mut conn, &name, &kind, ignored).await?;
+            objects.insert(name, object);
+        }
+        let programs = "SELECT CONCAT('trigger ', trigger_name), CONCAT_WS(' ', action_timing, event_manipulation, \
+                        event_object_table, action_order, action_statement, sql_mode) \
+                        FROM information_schema.triggers WHERE event_object_schema = DATABASE() UNION ALL \
+                        SELECT CONCAT('routine ', name), CONCAT_WS(' ', type, param_list, body_utf8, sql_mode) \
+                        FROM mysql.proc WHERE db = DATABASE()";
+        for (name, text) in conn.query::<(String, String), _>(programs).await? {
+            let definition = vec![text.split_whitespace().collect::<Vec<_>>().join(" ")];
+            objects.insert(name, Object { definition, ..Object::default() });
+        }
+        conn.disconnect().await?;
+        Ok(Self(objects))
+    }
+
+    /// How this differs from another node, or from the same node earlier. Nothing is exempt.
+    pub fn unlike(&self, other: &Self) -> Vec<String> {
+        if self == other {
+            return Vec::new();
+        }
+        let mut found = self.unexplained(&[other]);
+        if found.is_empty() {
+            let differ = self.0.iter().filter(|(name, object)| other.0.get(*name) != Some(object));
+            found.extend(differ.map(|(name, _)| format!("rows of {name}, in the clock or in ignored columns")));
+        }
+        found
+    }
+
+    pub fn definitions_unlike(&self, other: &Self) -> Vec<String> {
+        self.unexplained(&[other]).into_iter().filter(|text| text.starts_with("definition")).collect()
+    }
+
+    /// What none of the twins accounts for. Each has got the clients' writes at another moment of the migration, so each
+    /// value must be that of one of them, and a row may be missing only if one of them lacks it.
+    pub fn unexplained(&self, twins: &[&Self]) -> Vec<String> {
+        let first = twins[0];
+        let mut found = Vec::new();
+        for name in self.0.keys().chain(first.0.keys()).collect::<BTreeSet<_>>() {
+            let (Some(ours), Some(theirs)) = (self.0.get(name), first.0.get(name)) else {
+                let how = if self.0.contains_key(name) { "is left over" } else { "is missing" };
+                found.push(format!("definition of {name}: it {how}"));
+                continue;
+            };
+            if ours.definition != theirs.definition {
+                let only = |one: &Object, other: &Object| -> Vec<String> {
+                    one.definition.iter().filter(|line| !other.definition.contains(line)).cloned().collect()
+                };
+                found.push(match (only(ours, theirs), only(theirs, ours)) {
+                    (one, other) if one == other => format!("definition of {name}: its lines are in another order"),
+                    (one, other) => format!("definition of {name}: {one:?} in the place of {other:?}"),
+                });
+            }
+            let all = twins.iter().filter_map(|twin| twin.0.get(name));
+            let alike: Vec<&Object> = all.filter(|twin| twin.columns == ours.columns).collect();
+            let equal = |twin: &&Object| twin.rows.iter().map(|row| &row.0).eq(ours.rows.iter().map(|row| &row.0));
+            if !alike.is_empty() && !alike.iter().any(equal) {
+                let wrong = ours.wrong_rows(&alike);
+                if let Some(example) = wrong.first() {
+                    found.push(format!("rows of {name}: {} of {} differ; {example}", wrong.len(), ours.rows.len()));
+                }
+            }
+        }
+        found
+    }
+}
+
+impl Object {
+    /// Rows by their key; without one, by all their values.
+    fn by_key(&self, key: &[usize]) -> BTreeMap<String, Vec<&str>> {
+        let mut rows: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for (row, _) in &self.rows {
+            let values: Vec<&str> = row.split(',').collect();
+            let name = key.iter().map(|at| values[*at]).collect::<Vec<_>>().join(",");
+            rows.entry(if key.is_empty() { row.clone() } else { name }).or_default().push(row);
+        }
+        rows
+    }
+
+    fn wrong_rows(&self, twins: &[&Self]) -> Vec<String> {
+        let ours = self.by_key(&self.key);
+        let theirs: Vec<_> = twins.iter().map(|twin| twin.by_key(&self.key)).collect();
+        let mut wrong = Vec::new();
+        for key in theirs.iter().chain([&ours]).flat_map(BTreeMap::keys).collect::<BTreeSet<_>>() {
+            let rows = ours.get(key).map_or(&[][..], Vec::as_slice);
+            let offered: Vec<&[&str]> =
+                theirs.iter().map(|twin| twin.get(key).map_or(&[][..], Vec::as_slice)).collect();
+            if offered.contains(&rows) {
+                continue;
+            }
+            let counts = || offered.iter().map(|rows| rows.len());
+            if !(counts().min().unwrap()..=counts().max().unwrap()).contains(&rows.len()) {
+                let (count, right) = (rows.len(), offered[0].len());
+                wrong.push(format!("({}) is there {count} times in the place of {right}", readable(key)));
+                continue;
+            }
+            let offered = offered.concat();
+            let mut values = rows.iter().flat_map(|row| row.split(',').enumerate());
+            let unknown = values.find(|(at, value)| offered.iter().all(|row| row.split(',').nth(*at) != Some(value)));
+            if let Some((at, value)) = unknown {
+                let (key, value) = (readable(key), readable(value));
+                let right = readable(offered[0].split(',').nth(at).unwrap());
+                wrong.push(format!("in ({key}) `{}` is {value} in the place of {right}", self.columns[at]));
+            }
+        }
+        wrong
+    }
+}
+
+async fn table(conn: &mut Conn, name: &str, kind: &str, ignored: &[&str]) -> Result<Object, Trouble> {
+    let quoted = quote_name(name);
+    let text = |row: &Row, at: usize| String::from_utf8_lossy(&row.get::<Vec<u8>, _>(at).unwrap()).into_owned();
+    let created: Vec<Row> = conn.query(format!("SHOW CREATE TABLE {quoted}")).await?;
+    let definition = text(&created[0], 1).lines().filter_map(visible).collect();
+    let mut object = Object { definition, ..Object::default() };
+    if kind == "VIEW" {
+        return Ok(object);
+    }
+    let (mut common, mut exempt, mut whole_key) = (vec!["','".to_owned()], vec!["','".to_owned(), "''".into()], true);
+    for row in conn.query::<Row, _>(format!("SHOW COLUMNS FROM {quoted}")).await? {
+        let (column, kind, primary) = (text(&row, 0), text(&row, 1), text(&row, 3) == "PRI");
+        if column.starts_with(KEPT) {
+            continue;
+        }
+        let quoted = quote_name(&column);
+        // A FLOAT is printed with six digits, and holds more.
+        let exact = if kind.starts_with("float") { format!("CAST({quoted} AS DOUBLE)") } else { quoted.clone() };
+        let value = format!("IFNULL(HEX(CAST({exact} AS BINARY)), 'NULL')");
+        if ignored.contains(&format!("{name}.{column}").as_str()) {
+            whole_key &= !primary;
+            exempt.push(value);
+            continue;
+        }
+        if primary {
+            object.key.push(object.columns.len());
+        }
+        object.columns.push(column);
+        if kind.starts_with("timestamp") || kind.starts_with("datetime") {
+            let recent = format!("{quoted} BETWEEN NOW() - INTERVAL 1 DAY AND NOW() + INTERVAL 1 DAY");
+            common.push(format!("IF({recent}, 'now', {value})"));
+            exempt.push(value);
+        } else {
+            common.push(value);
+        }
+    }
+    if !whole_key {
+        object.key.clear();
+    }
+    if object.columns.is_empty() {
+        common.push("''".into());
+    }
+    let history = if kind == "SYSTEM VERSIONED" { " FOR SYSTEM_TIME ALL" } else { "" };
+    let (common, exempt) = (common.join(", "), exempt.join(", "));
+    object.rows = conn.query(format!("SELECT CONCAT_WS({common}), CONCAT_WS({exempt}) FROM {quoted}{history}")).await?;
+    object.rows.sort();
+    Ok(object)
+}
+
+/// A line of SHOW CREATE TABLE without the next number of AUTO_INCREMENT, and without what is kept: a kept column leaves
+/// its keys as a dropped one does.
+fn visible(line: &str) -> Option<String> {
+    let line = line.trim().trim_end_matches(',');
+    if line.starts_with(')') {
+        return Some(line.split(' ').filter(|word| !word.starts_with("AUTO_INCREMENT=")).collect::<Vec<_>>().join(" "));
+    }
+    if !line.contains(KEPT) {
+        return Some(line.into());
+    }
+    let (head, parts) = line.strip_suffix(')')?.split_once(" (")?;
+    let left: Vec<&str> = parts.split(',').filter(|part| !part.contains(KEPT)).collect();
+    (head.starts_with("KEY ") && !head.contains(KEPT) && !left.is_empty())
+        .then(|| format!("{head} ({})", left.join(",")))
+}
+
+fn readable(values: &str) -> String {
+    let one = |value: &str| {
+        let byte = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
+        match (0..value.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>().map(String::from_utf8) {
+            Some(Ok(text)) => format!("'{}'", text.chars().take(40).collect::<String>().escape_debug()),
+            Some(Err(_)) => format!("x'{value:.80}'"),
+            None => value.into(),
+        }
+    };
+    values.split(',').map(one).collect::<Vec<_>>().join(", ")
+}

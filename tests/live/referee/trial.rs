@@ -1,0 +1,129 @@
+//! A trial of many generated migrations, on clusters that take turns with the seeds.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use super::judge::{Judge, Outcome, Verdict};
+use super::recipe::Recipe;
+use super::shapes::Shape;
+use super::shrink::shrink;
+use crate::support::lock;
+
+const OUTCOMES: [(Outcome, &str); 5] = [
+    (Outcome::Run, "run"),
+    (Outcome::Refused, "refused"),
+    (Outcome::Failed, "failed-alike"),
+    (Outcome::Different, "DIFFERENT"),
+    (Outcome::Broken, "BROKEN"),
+];
+
+pub fn word(outcome: Outcome) -> &'static str {
+    OUTCOMES.iter().find(|(one, _)| *one == outcome).unwrap().1
+}
+
+pub struct Trial {
+    pub seeds: Range<u64>,
+    pub clusters: u64,
+    /// No migration is begun after this time.
+    pub limit: Duration,
+    /// How many runs the shrinking of one difference may take.
+    pub shrinking: u64,
+    /// Where each difference is written, as a case.
+    pub folder: PathBuf,
+    pub shapes: Vec<Shape>,
+}
+
+/// How many migrations have ended how, by a heading such as `kind parts`.
+#[derive(Default)]
+pub struct Totals {
+    counts: BTreeMap<String, BTreeMap<Outcome, usize>>,
+    /// The lines of those that were different or broken.
+    pub faults: Vec<String>,
+}
+
+impl Trial {
+    pub async fn run(&self) -> Totals {
+        let (seeds, totals, begun) = (Mutex::new(self.seeds.clone()), Mutex::new(Totals::default()), Instant::now());
+        let next = || lock(&seeds).next().filter(|_| begun.elapsed() < self.limit);
+        let runtime = tokio::runtime::Handle::current();
+        // A thread for each cluster: comparing rows and taking a cluster down must not hold up the clients of others.
+        tokio::task::block_in_place(|| {
+            std::thread::scope(|scope| {
+                for _ in 0..self.clusters {
+                    scope.spawn(|| {
+                        let mut judge = Judge::default();
+                        while let Some(seed) = next() {
+                            runtime.block_on(self.one(&mut judge, seed, &totals));
+                        }
+                    });
+                }
+            });
+        });
+        totals.into_inner().unwrap()
+    }
+
+    async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
+        let (mut recipe, begun) = (Recipe::draw(seed, &self.shapes), Instant::now());
+        let mut verdict = judge.judge(&recipe.case()).await;
+        let (outcome, seconds) = (verdict.outcome, begun.elapsed().as_secs_f64());
+        let mut headings = vec!["all".to_owned(), format!("asked {}", recipe.method.name)];
+        headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
+        headings.extend(recipe.migrate.then(|| "with migrate".into()));
+        headings.extend((verdict.sent > 0).then(|| "with clients".into()));
+        if outcome == Outcome::Different {
+            (recipe, verdict) = shrink(judge, recipe, verdict, self.shrinking).await;
+        }
+        // Of a difference, only the kinds that are left after shrinking count.
+        headings.extend(recipe.kinds().iter().map(|kind| format!("kind {kind}")));
+        let mut line = format!("{seed} {} {} {seconds:.1}s {}", word(outcome), recipe.method.name, recipe.names());
+        if outcome != Outcome::Run {
+            write!(line, " -- {}", verdict.text).unwrap();
+        }
+        let fault = outcome >= Outcome::Different;
+        if fault {
+            write!(line, " -- {}", self.save(&recipe, &verdict).display()).unwrap();
+        }
+        eprintln!("{line}");
+        let mut totals = lock(totals);
+        totals.faults.extend(fault.then_some(line));
+        for heading in headings {
+            *totals.counts.entry(heading).or_default().entry(outcome).or_default() += 1;
+        }
+    }
+
+    fn save(&self, recipe: &Recipe, verdict: &Verdict) -> PathBuf {
+        let mut case = recipe.case();
+        case.about.push(format!("Seen: {}", verdict.text.replace('\n', " ")));
+        let file = self.folder.join(format!("seed-{}.sql", recipe.seed));
+        std::fs::create_dir_all(&self.folder).unwrap();
+        std::fs::write(&file, case.to_string()).unwrap();
+        std::fs::write(file.with_extension("log"), &verdict.output).unwrap();
+        file
+    }
+}
+
+impl Totals {
+    /// Of a hundred migrations, how many ran.
+    pub fn percent_run(&self) -> usize {
+        let all = self.counts.get("all");
+        all.map_or(0, |all| 100 * all.get(&Outcome::Run).unwrap_or(&0) / all.values().sum::<usize>())
+    }
+
+    pub fn has_used(&self, method: &str) -> bool {
+        self.counts.get(&format!("used {method}")).is_some_and(|counts| counts.contains_key(&Outcome::Run))
+    }
+
+    pub fn table(&self) -> String {
+        let mut text = format!("{:18}{:>14}", "", "migrations");
+        text.extend(OUTCOMES.map(|(_, word)| format!("{word:>14}")));
+        for (heading, counts) in &self.counts {
+            write!(text, "\n{heading:18}{:14}", counts.values().sum::<usize>()).unwrap();
+            text.extend(OUTCOMES.map(|(outcome, _)| format!("{:14}", counts.get(&outcome).unwrap_or(&0))));
+        }
+        format!("{text}\n{} % ran\n", self.percent_run())
+    }
+}
