@@ -21,7 +21,7 @@
 //! | `through` | `migrate`, in the place of `apply` |
 //! | `zones` | the time zones of the three nodes; the plain server has the first |
 //! | `ignore` | columns that differ by nature, as `table.column`: they are compared between the nodes only |
-//! | `unless told` | a text: if the plan holds it, only the nodes are compared |
+//! | `unless told` | the code of a reason: if the plan gives it, only the nodes are compared |
 //! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
 //! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, or `between`: each write before it, after it, or at an empty line in it |
 //! | `client may get` | errors that are right |

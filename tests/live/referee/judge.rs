@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::case::Case;
-use super::run::{Run, abort, run};
+use super::run::{Run, abort, plan, run};
 use super::servers::{DATABASE, Servers, Trouble, load};
 use super::snapshot::Snapshot;
 use super::twin::{Twin, answers};
@@ -37,13 +37,15 @@ pub struct Verdict {
     pub sent: usize,
     /// All that the program has printed.
     pub output: String,
+    /// The client has got errors. Where the outcome is no difference, the case or the plan has foretold them.
+    pub rejected: bool,
     /// The cluster cannot be trusted with another case.
     spoilt: bool,
 }
 
 impl Verdict {
     fn new(outcome: Outcome, text: String) -> Self {
-        Self { outcome, text, methods: BTreeSet::new(), sent: 0, output: String::new(), spoilt: false }
+        Self { outcome, text, methods: BTreeSet::new(), sent: 0, output: String::new(), rejected: false, spoilt: false }
     }
 
     fn spoilt(outcome: Outcome, text: String) -> Self {
@@ -115,6 +117,7 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
     let run = run(&servers.cluster, case).await?;
 
     let lost = servers.lost().await;
+    let methods = run.methods(&servers.cluster).await;
     let mut verdict = if lost.is_empty() {
         let after = snapshots().await;
         match after {
@@ -137,8 +140,9 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
         verdict.spoilt = !abort(&servers.cluster).await? && !is_idle(servers).await;
     }
     Ok(Verdict {
-        methods: run.methods(),
+        methods,
         sent: run.ledger.sent,
+        rejected: !run.ledger.errors.is_empty(),
         output: format!("{}{}", run.said, run.events),
         ..verdict
     })
@@ -184,20 +188,27 @@ async fn compare(
             return Ok(Verdict { spoilt: true, ..different(found) });
         }
     }
+    let ours = (&after[0], answers(&servers.cluster.nodes()[0], case).await?);
+    let planned = async || {
+        load(&servers.cluster.nodes()[0], &case.tables).await?;
+        plan(&servers.cluster, case).await
+    };
     let allowed = case.words("client may get");
-    let unforeseen = run.ledger.errors.iter().filter(|(code, _)| {
-        let code = code.to_string();
-        !allowed.contains(&code.as_str()) && !foretells(&run.said, &code)
-    });
-    let found: Vec<String> = unforeseen.map(|(code, text)| format!("client got {code}: {text}")).collect();
-    if !found.is_empty() {
-        return Ok(different(found));
+    let mut errors: Vec<_> =
+        run.ledger.errors.iter().filter(|(code, _)| !allowed.contains(&&*code.to_string())).collect();
+    if !errors.is_empty() {
+        let plan = planned().await?;
+        errors.retain(|(code, _)| !plan.foretells(**code));
     }
-    if case.get("unless told").is_some_and(|text| run.said.contains(text)) {
+    if !errors.is_empty() {
+        return Ok(different(errors.iter().map(|(code, text)| format!("client got {code}: {text}")).collect()));
+    }
+    if let Some(code) = case.get("unless told")
+        && planned().await?.gives(code)
+    {
         return Ok(Verdict::new(if run.code == 0 { Outcome::Run } else { Outcome::Refused }, run.ending()));
     }
 
-    let ours = (&after[0], answers(&servers.cluster.nodes()[0], case).await?);
     if run.code != 0 && (migrate || (2..=5).contains(&run.code)) {
         // `migrate` sees one statement at a time. Those before the one that it refuses have run.
         let done = if migrate { lines_before_refusal(case, run) } else { Some(String::new()) };
@@ -208,8 +219,10 @@ async fn compare(
         };
         if unchanged {
             let twin = Twin::make(servers.plain(), case, &case.migration, "", "").await?.unwrap();
-            let outcome = if twin.error.is_some() { Outcome::Failed } else { Outcome::Refused };
-            return Ok(Verdict::new(outcome, run.ending()));
+            return Ok(match twin.error {
+                Some(error) => Verdict::new(Outcome::Failed, error),
+                None => Verdict::new(Outcome::Refused, planned().await?.refusal().unwrap_or_else(|| run.ending())),
+            });
         }
         if !migrate {
             let (_, found) = against_twins(servers, case, run, "", &ours).await?;
@@ -228,12 +241,6 @@ async fn compare(
         Some(error) => Verdict::new(Outcome::Failed, error),
         None => Verdict::new(Outcome::Run, String::new()),
     })
-}
-
-/// Whether a plan says that statements will fail with this error.
-fn foretells(plan: &str, code: &str) -> bool {
-    let words: Vec<&str> = plan.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
-    words.windows(2).any(|pair| matches!(pair[0], "error" | "errors" | "with" | "or" | "and") && pair[1] == code)
 }
 
 fn lines_before_refusal(case: &Case, run: &Run) -> Option<String> {

@@ -8,6 +8,7 @@ use galera_schema::sandbox::Sandbox;
 use jiff::Timestamp;
 use mysql_async::OptsBuilder;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -19,7 +20,7 @@ use crate::support;
 
 pub struct Run {
     pub code: i32,
-    /// What it wrote for people: the plan, and why it ended.
+    /// What it wrote for people.
     pub said: String,
     /// Its events, one a line.
     pub events: String,
@@ -33,22 +34,64 @@ fn program(cluster: &Sandbox, config: &Path) -> Command {
     command
 }
 
-/// The cluster's configuration with the case's policy.
-fn configuration(cluster: &Sandbox, case: &Case) -> Result<String, Trouble> {
+/// The program with the case's policy. The migration is `migration.sql` in the folder, where the program starts.
+fn prepared(cluster: &Sandbox, case: &Case) -> Result<(Command, TempDir), Trouble> {
     let mut config: toml::Table = std::fs::read_to_string(cluster.schema_toml())?.parse()?;
     let policy = config["policy"].as_table_mut().ok_or("the sandbox has no policy")?;
     for line in ["settle = \"0s\""].into_iter().chain(case.all("policy")) {
         policy.extend(line.parse::<toml::Table>()?);
     }
-    Ok(config.to_string())
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("schema.toml"), config.to_string())?;
+    std::fs::write(folder.path().join("migration.sql"), &case.migration)?;
+    let mut command = program(cluster, &folder.path().join("schema.toml"));
+    command.current_dir(folder.path());
+    Ok((command, folder))
+}
+
+/// The plan, on the tables as they are now.
+pub async fn plan(cluster: &Sandbox, case: &Case) -> Result<Plan, Trouble> {
+    let (mut command, _folder) = prepared(cluster, case)?;
+    command.args(["plan", "--format", "json", "--database", DATABASE]).args(case.words("args")).arg("migration.sql");
+    Ok(Plan(serde_json::from_slice(&command.output().await?.stdout).unwrap_or_default()))
+}
+
+pub struct Plan(Value);
+
+impl Plan {
+    /// Whether a statement has this reason.
+    pub fn gives(&self, code: &str) -> bool {
+        self.statements().flat_map(|statement| list(&statement["reasons"])).any(|reason| reason["code"] == code)
+    }
+
+    /// Whether it says that statements of clients will fail with this error.
+    pub fn foretells(&self, error: u16) -> bool {
+        let reasons = self.statements().flat_map(|statement| list(&statement["reasons"]));
+        reasons.filter_map(|reason| reason["text"].as_str()).any(|text| text.contains(&format!("error {error}")))
+    }
+
+    /// Why the first statement that is refused is refused.
+    pub fn refusal(&self) -> Option<String> {
+        let statement = self.statements().find(|statement| statement["method"] == "REFUSE")?;
+        let reasons = list(&statement["reasons"]).filter(|reason| reason["code"] != "stall-over-policy");
+        let word = |reason: &Value, field: &str| reason[field].as_str().unwrap_or_default().to_owned();
+        let reasons: Vec<String> =
+            reasons.map(|reason| format!("{}: {:.200}", word(reason, "code"), word(reason, "text"))).take(5).collect();
+        Some(format!("`{:.120}` {}", word(statement, "sql"), reasons.join(" | ")).replace('\n', " "))
+    }
+
+    fn statements(&self) -> impl Iterator<Item = &Value> {
+        list(&self.0["statements"])
+    }
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }
 
 pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
-    let folder = tempfile::tempdir()?;
-    let [config, file, errors] = ["schema.toml", "migration.sql", "stderr"].map(|name| folder.path().join(name));
-    std::fs::write(&config, configuration(cluster, case)?)?;
-    std::fs::write(&file, &case.migration)?;
-    let mut command = program(cluster, &config);
+    let (mut command, folder) = prepared(cluster, case)?;
+    let errors = folder.path().join("stderr");
     let migrate = case.get("through") == Some("migrate");
     if migrate {
         command.args(["migrate", "--yes"]).args(case.words("args"));
@@ -56,13 +99,14 @@ pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
         command.arg(&case.migration);
     } else {
         command.args(["apply", "--yes", "--format", "ndjson", "--database", DATABASE]).args(case.words("args"));
-        command.arg(&file);
+        command.arg("migration.sql");
     }
     let mut child = command.stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?).spawn()?;
 
     // `migrate` prints no events to wait for.
     let (order, orders) = watch::channel(if migrate { Order::Write } else { Order::Wait });
-    let login = OptsBuilder::from_opts(cluster.app_opts()?).db_name(Some(DATABASE));
+    // An UPDATE that changes no value fires triggers all the same, so it counts as a write.
+    let login = OptsBuilder::from_opts(cluster.app_opts()?).db_name(Some(DATABASE)).client_found_rows(true);
     let client = tokio::spawn(client::write(login.into(), case.client.clone(), orders));
     let (mut events, mut stopped) = (String::new(), None);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).split(b'\n');
@@ -103,8 +147,8 @@ pub async fn abort(cluster: &Sandbox) -> Result<bool, Trouble> {
 }
 
 impl Run {
-    /// The methods that its events show.
-    pub fn methods(&self) -> BTreeSet<&'static str> {
+    /// The methods that it has used.
+    pub async fn methods(&self, cluster: &Sandbox) -> BTreeSet<&'static str> {
         let signs = [
             ("toi", "\"toi_sent\""),
             ("rsu", "\"rsu_proven\""),
@@ -113,13 +157,26 @@ impl Run {
             ("pt-osc", "\"copy\":true"),
             ("rows", "\"rows_started\""),
         ];
-        signs.into_iter().filter(|(_, sign)| self.events.contains(sign)).map(|(method, _)| method).collect()
+        let mut methods: BTreeSet<_> =
+            signs.into_iter().filter(|(_, sign)| self.events.contains(sign)).map(|(method, _)| method).collect();
+        // No event tells parts from the whole, but the plan in the journal does.
+        if methods.contains("rows")
+            && let Some(id) = self.last_event()["run"].as_str()
+        {
+            let parts = format!("SELECT 1 FROM galera_schema.run WHERE id = '{id}' AND plan LIKE '%rows-in-parts%'");
+            methods.extend(cluster.nodes()[0].value(&parts).await.ok().flatten().map(|_| "parts"));
+        }
+        methods
+    }
+
+    fn last_event(&self) -> Value {
+        self.events.lines().last().and_then(|line| serde_json::from_str(line).ok()).unwrap_or_default()
     }
 
     /// Why it ended, in one line.
     pub fn ending(&self) -> String {
-        let event = self.events.lines().last().and_then(|line| serde_json::from_str::<Value>(line).ok());
-        let text = event.as_ref().and_then(|event| event["text"].as_str());
+        let event = self.last_event();
+        let text = event["text"].as_str().filter(|_| event["kind"] == "run_finished");
         let from = ["ERROR ", "error"].iter().find_map(|word| self.said.find(word)).unwrap_or(0);
         let text = text.unwrap_or(&self.said[from..]).split_whitespace().collect::<Vec<_>>().join(" ");
         format!("exit {}: {text:.500}", self.code)

@@ -17,7 +17,7 @@ enum Cut {
 fn cuts(recipe: &Recipe) -> Vec<Cut> {
     let shapes = || recipe.shapes[1..].iter().rev();
     let mut cuts: Vec<Cut> = shapes().map(|shape| Cut::Shape(shape.name.clone())).collect();
-    cuts.extend([Cut::Clients, Cut::Migrate, Cut::Mixing, Cut::Rows(20), Cut::Rows(700)]);
+    cuts.extend([Cut::Clients, Cut::Migrate, Cut::Mixing, Cut::Rows(20), Cut::Rows(1200)]);
     for shape in shapes() {
         let parts = ["sql", "alter", "and", "setup", "clause", "option", "column", "client"];
         let lines = shape.lines.iter().rev().filter(|(key, _)| parts.contains(&key.as_str()));

@@ -74,6 +74,7 @@ impl Trial {
         headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
         headings.extend(recipe.migrate.then(|| "with migrate".into()));
         headings.extend((verdict.sent > 0).then(|| "with clients".into()));
+        headings.extend(verdict.rejected.then(|| "with client errors".into()));
         if outcome == Outcome::Different {
             (recipe, verdict) = shrink(judge, recipe, verdict, self.shrinking).await;
         }
@@ -118,10 +119,10 @@ impl Totals {
     }
 
     pub fn table(&self) -> String {
-        let mut text = format!("{:18}{:>14}", "", "migrations");
+        let mut text = format!("{:20}{:>14}", "", "migrations");
         text.extend(OUTCOMES.map(|(_, word)| format!("{word:>14}")));
         for (heading, counts) in &self.counts {
-            write!(text, "\n{heading:18}{:14}", counts.values().sum::<usize>()).unwrap();
+            write!(text, "\n{heading:20}{:14}", counts.values().sum::<usize>()).unwrap();
             text.extend(OUTCOMES.map(|(outcome, _)| format!("{:14}", counts.get(&outcome).unwrap_or(&0))));
         }
         format!("{text}\n{} % ran\n", self.percent_run())
