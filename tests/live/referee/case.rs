@@ -15,7 +15,7 @@
 //!
 //! | setting | meaning |
 //! |---|---|
-//! | `expect` | `run`; `run or refusal`; `failure`: the plain client fails, and so must the run |
+//! | `expect` | `run`; `run or refusal`; `failure`: the plain client fails, and so must the run; `foreseen failure`: the plan says so |
 //! | `policy` | a line for `[policy]` |
 //! | `args` | more arguments of the command |
 //! | `through` | `migrate`, in the place of `apply` |

@@ -8,7 +8,9 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts};
 use tokio::sync::watch;
 
-const PAUSE: Duration = Duration::from_millis(15);
+/// A short run must see some statements, and a long one need not see thousands: the pause grows from the first to the
+/// second of these milliseconds.
+const PAUSE: (usize, usize) = (10, 40);
 
 /// Errors with which any application on Galera must reckon: a conflict, a lock wait, a node that is not ready.
 const TRANSIENT: [u16; 3] = [1047, 1205, 1213];
@@ -54,7 +56,7 @@ pub async fn write(login: Opts, statements: Vec<String>, mut order: watch::Recei
             }
             let _ = conn.disconnect().await;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(Duration::from_millis((PAUSE.0 + turn / 3).min(PAUSE.1) as u64)).await;
     }
     ledger
 }

@@ -14,7 +14,7 @@ use super::twin::{Twin, answers};
 /// A case that takes longer hangs.
 const LONGEST: Duration = Duration::from_secs(300);
 /// Rates from past runs are forgotten after so many cases, and the journal stays small.
-const JOURNAL_KEPT_FOR: u32 = 50;
+const JOURNAL_KEPT_FOR: u32 = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
@@ -22,6 +22,8 @@ pub enum Outcome {
     Run,
     /// The plain client runs it. The program does not, and has changed nothing.
     Refused,
+    /// The same, but the plan was good: the run has begun, failed, and taken everything back.
+    Undone,
     /// Both fail. The program has left the same, or has changed nothing.
     Failed,
     Different,
@@ -32,6 +34,8 @@ pub enum Outcome {
 pub struct Verdict {
     pub outcome: Outcome,
     pub text: String,
+    /// The program's exit code.
+    pub code: Option<i32>,
     pub methods: BTreeSet<&'static str>,
     /// How many statements the client has sent.
     pub sent: usize,
@@ -45,7 +49,16 @@ pub struct Verdict {
 
 impl Verdict {
     fn new(outcome: Outcome, text: String) -> Self {
-        Self { outcome, text, methods: BTreeSet::new(), sent: 0, output: String::new(), rejected: false, spoilt: false }
+        Self {
+            outcome,
+            text,
+            code: None,
+            methods: BTreeSet::new(),
+            sent: 0,
+            output: String::new(),
+            rejected: false,
+            spoilt: false,
+        }
     }
 
     fn spoilt(outcome: Outcome, text: String) -> Self {
@@ -141,6 +154,7 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
     }
     Ok(Verdict {
         methods,
+        code: Some(run.code),
         sent: run.ledger.sent,
         rejected: !run.ledger.errors.is_empty(),
         output: format!("{}{}", run.said, run.events),
@@ -221,6 +235,7 @@ async fn compare(
             let twin = Twin::make(servers.plain(), case, &case.migration, "", "").await?.unwrap();
             return Ok(match twin.error {
                 Some(error) => Verdict::new(Outcome::Failed, error),
+                None if run.code == 5 => Verdict::new(Outcome::Undone, run.ending()),
                 None => Verdict::new(Outcome::Refused, planned().await?.refusal().unwrap_or_else(|| run.ending())),
             });
         }

@@ -7,6 +7,7 @@
 mod case;
 mod client;
 mod judge;
+mod planted;
 mod recipe;
 mod run;
 pub mod servers;
@@ -40,7 +41,10 @@ pub fn tests() -> Vec<Trial> {
         // It takes longer than `trial` allows.
         return vec![Trial::test("referee::long_trial", move || block_on(long_trial(count)).map_err(Into::into))];
     }
-    let mut tests = vec![trial("referee::generated_migrations_leave_the_same_rows", quick_trial)];
+    let mut tests = vec![
+        trial("referee::generated_migrations_leave_the_same_rows", quick_trial),
+        trial("referee::planted_differences_are_found", planted::differences_are_found),
+    ];
     tests.extend(files(Path::new(FIXTURES), "sql").into_iter().map(|file| of_file(file, false)));
     tests
 }
@@ -52,7 +56,7 @@ fn of_file(file: PathBuf, loud: bool) -> Trial {
         let expected: &[Outcome] = match case.get("expect") {
             Some("run") => &[Outcome::Run],
             Some("run or refusal") => &[Outcome::Run, Outcome::Refused],
-            Some("failure") => &[Outcome::Failed],
+            Some("failure" | "foreseen failure") => &[Outcome::Failed],
             other => return Err(format!("{other:?} cannot be expected")),
         };
         let verdict = Judge::default().judge(&case).await;
@@ -62,6 +66,9 @@ fn of_file(file: PathBuf, loud: bool) -> Trial {
         }
         if !expected.contains(&verdict.outcome) {
             return Err(line);
+        }
+        if case.get("expect") == Some("foreseen failure") && verdict.code != Some(3) {
+            return Err(format!("The plan has not refused it: {line}"));
         }
         if verdict.outcome == Outcome::Run && !case.client.is_empty() && verdict.sent == 0 {
             return Err("The client has sent nothing, so the case has shown nothing.".into());

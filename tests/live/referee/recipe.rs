@@ -20,7 +20,7 @@ const NEW_COLUMN: Method = Method { name: "new-column", policy: &[TINY, "forbid 
 /// The tool's first chunk has 1,000 rows.
 const PT_OSC: Method =
     Method { name: "pt-osc", policy: &[TINY, "forbid = [\"rsu\", \"new-column\"]"], rows: &[100, 200, 1300] };
-/// Under this policy more than 1,000 rows are divided. The largest size is divided under any threshold so far.
+/// Under this policy more than 1,000 rows are divided. The largest size is for builds that divide from 5,000.
 const PARTS: Method = Method { name: "parts", policy: &[TINY], rows: &[1200, 1200, 1200, 1600, 5600] };
 
 /// Seeds take these in turn. The cheap ones come more often.

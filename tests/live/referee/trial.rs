@@ -13,9 +13,10 @@ use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::lock;
 
-const OUTCOMES: [(Outcome, &str); 5] = [
+const OUTCOMES: [(Outcome, &str); 6] = [
     (Outcome::Run, "run"),
     (Outcome::Refused, "refused"),
+    (Outcome::Undone, "undone"),
     (Outcome::Failed, "failed-alike"),
     (Outcome::Different, "DIFFERENT"),
     (Outcome::Broken, "BROKEN"),
