@@ -74,11 +74,18 @@ impl<'a> Scene<'a> {
     }
 
     fn apply(&self) -> Running {
-        Running::start(self.config.path(), &["apply", "--method", "rsu", "-e", SQL])
+        Running::in_step(self.config.path(), &["apply", "--method", "rsu", "-e", SQL])
     }
 
     /// Begins the roll. Ends when a first node, which it gives, has its statement.
     pub async fn under_ddl(&self) -> (Running, Node) {
+        let (run, node) = self.held_under_ddl().await;
+        run.let_go();
+        (run, node)
+    }
+
+    /// The same, and the run does not leave that node before it is let go or read on.
+    async fn held_under_ddl(&self) -> (Running, Node) {
         let run = after(self.apply(), "ddl_started", 1).await;
         (run, away(self.sandbox).await)
     }
@@ -147,8 +154,9 @@ async fn away(sandbox: &Sandbox) -> Node {
 async fn the_node_under_ddl_is_killed() -> Result<(), Error> {
     let sandbox = cluster().await;
     let scene = Scene::set(&sandbox, 200_000).await?;
-    let (run, node) = scene.under_ddl().await;
+    let (run, node) = scene.held_under_ddl().await;
     node.kill().await?;
+    run.let_go();
     // What a node that dies in RSU gets incrementally begins at a wrong seqno at times: it is given everything.
     std::fs::remove_file(node.data_dir().join("grastate.dat")).unwrap();
     start_again(&node).await?;
@@ -173,9 +181,10 @@ async fn start_again(node: &Node) -> Result<(), Error> {
 async fn another_node_is_killed() -> Result<(), Error> {
     let sandbox = cluster().await;
     let scene = Scene::set(&sandbox, 200_000).await?;
-    let (run, under) = scene.under_ddl().await;
+    let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
+    run.let_go();
     start_again(other).await?;
     scene.survive("another node killed", run).await
 }
@@ -184,7 +193,7 @@ async fn another_node_is_killed() -> Result<(), Error> {
 async fn a_node_is_gone_for_good() -> Result<(), Error> {
     let sandbox = cluster().await;
     let scene = Scene::set(&sandbox, 50_000).await?;
-    let (run, under) = scene.under_ddl().await;
+    let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
     let ended = tokio::task::spawn_blocking(move || run.end()).await.unwrap();
@@ -201,7 +210,7 @@ async fn a_node_is_gone_for_good() -> Result<(), Error> {
 async fn stopped_while_another_node_is_down() -> Result<(), Error> {
     let sandbox = cluster().await;
     let scene = Scene::set(&sandbox, 100_000).await?;
-    let (run, under) = scene.under_ddl().await;
+    let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
     run.signal(Signal::SIGINT);
@@ -307,6 +316,7 @@ async fn the_network_is_cut_and_slow() -> Result<(), Error> {
     for line in &lines {
         line.delay.store(u64::MAX, Ordering::Relaxed);
     }
+    run.let_go();
     tokio::time::sleep(Duration::from_secs(2)).await;
     for line in &lines {
         line.delay.store(0, Ordering::Relaxed);
@@ -353,18 +363,22 @@ async fn a_second_tool_and_a_person() -> Result<(), Error> {
     let sandbox = cluster().await;
     let scene = Scene::set(&sandbox, 50_000).await?;
     let run = after(scene.apply(), "admitted", 1).await;
+    // A run that stands still does not renew its lease.
+    run.let_go();
     let mut second = program();
     second.arg("--config").arg(scene.config.path()).args(["apply", "-e", "alter table fault.orders force"]);
     let refused = tokio::task::spawn_blocking(move || second.output().unwrap()).await.unwrap();
     assert_eq!(refused.status.code(), Some(3), "{}", String::from_utf8_lossy(&refused.stderr));
     for node in sandbox.nodes() {
         // A person on the first node that takes it: one that is away would hang.
-        if node.value("select @@global.wsrep_desync").await?.as_deref() == Some("OFF") {
+        if node.value("select @@global.wsrep_desync").await?.as_deref() == Some("0") {
             node.execute("alter table fault.orders add column person int").await?;
             break;
         }
     }
-    scene.survive("second tool and a person", run).await
+    scene.survive("second tool and a person", run).await?;
+    assert!(assert_equal(&sandbox, "fault.orders").await.contains("person int"));
+    Ok(())
 }
 
 async fn the_holder_is_frozen_and_woken() -> Result<(), Error> {

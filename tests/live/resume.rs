@@ -1,6 +1,8 @@
 //! Runs that are killed, interrupted, resumed and aborted.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -12,8 +14,9 @@ use galera_schema::engine::journal_writer::JournalWriter;
 use galera_schema::run::{RunKind, RunState};
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, pipe2};
 
 use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition, settings};
 use crate::support::{Ran, database, program, trial, until};
@@ -49,7 +52,8 @@ pub fn quick_config(sandbox: &Sandbox) -> tempfile::NamedTempFile {
 /// `schema apply` in the background, read line by line. A test that fails shows what it has read.
 pub struct Running {
     pub child: Child,
-    lines: std::io::Lines<BufReader<std::process::ChildStdout>>,
+    lines: std::io::Lines<BufReader<File>>,
+    pipe: OwnedFd,
     read: Vec<String>,
 }
 
@@ -63,17 +67,34 @@ impl Drop for Running {
 
 impl Running {
     pub fn start(config: &Path, arguments: &[&str]) -> Self {
-        let mut child = program()
+        Self::printing_to(pipe2(OFlag::O_CLOEXEC).unwrap(), config, arguments)
+    }
+
+    /// A run that cannot get ahead of the test, however busy the machine is: it stands still when it reports the second
+    /// event after the last one that was read. Its pipe keeps each write apart, and has room for one (pipe(7)).
+    pub fn in_step(config: &Path, arguments: &[&str]) -> Self {
+        let pipe = pipe2(OFlag::O_CLOEXEC | OFlag::O_DIRECT).unwrap();
+        fcntl(&pipe.0, FcntlArg::F_SETPIPE_SZ(1)).unwrap();
+        Self::printing_to(pipe, config, arguments)
+    }
+
+    /// Lets a run that was in step go on by itself, for 256 events.
+    pub fn let_go(&self) {
+        fcntl(&self.pipe, FcntlArg::F_SETPIPE_SZ(1 << 20)).unwrap();
+    }
+
+    fn printing_to((pipe, stdout): (OwnedFd, OwnedFd), config: &Path, arguments: &[&str]) -> Self {
+        let child = program()
             .arg("--config")
             .arg(config)
             .args(arguments)
             .args(["--format", "ndjson"])
-            .stdout(Stdio::piped())
+            .stdout(stdout)
             .stderr(Stdio::inherit())
             .spawn()
             .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, lines, read: Vec::new() }
+        let lines = BufReader::new(File::from(pipe.try_clone().unwrap())).lines();
+        Self { child, lines, pipe, read: Vec::new() }
     }
 
     /// Reads until the event has come that many times. False when the program ended before.
@@ -150,7 +171,7 @@ async fn killed_at_every_step() -> Result<(), Error> {
         sandbox.nodes()[0].execute("create table re_kill.t (id int primary key, a int)").await?;
         sandbox.nodes()[0].execute("insert into re_kill.t select seq, seq from seq_1_to_1000").await.ok();
         let sql = "alter table re_kill.t add index ia (a)";
-        let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+        let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
         assert!(run.until(step, *times), "no {step} number {times}");
         run.signal(Signal::SIGKILL);
         run.end();
@@ -172,7 +193,7 @@ async fn aborted_after_a_kill() -> Result<(), Error> {
         sandbox.nodes()[0].execute("create table re_abort.t (id int primary key, a int)").await?;
         let before = assert_equal(&sandbox, "re_abort.t").await;
         let sql = "alter table re_abort.t add index ia (a)";
-        let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+        let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
         assert!(run.until(step, times), "no {step} number {times}");
         run.signal(Signal::SIGKILL);
         run.end();
@@ -203,7 +224,7 @@ async fn signals_leave_every_node_in_rotation() -> Result<(), Error> {
         assert_same_rows(&sandbox, "re_signal.t").await;
         let before = assert_equal(&sandbox, "re_signal.t").await;
         let sql = "alter table re_signal.t add index ia (a)";
-        let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+        let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
         assert!(run.until(step, 1), "no {step}");
         run.signal(signal);
         let ended = run.end();
@@ -228,7 +249,7 @@ async fn toi_killed() -> Result<(), Error> {
         database(&sandbox, "re_toi").await;
         sandbox.nodes()[0].execute("create table re_toi.t (id int primary key, a int)").await?;
         let sql = "alter table re_toi.t add column b int";
-        let mut run = Running::start(config.path(), &["apply", "--method", "toi", "-e", sql]);
+        let mut run = Running::in_step(config.path(), &["apply", "--method", "toi", "-e", sql]);
         assert!(run.until(step, 1), "no {step}");
         run.signal(Signal::SIGKILL);
         run.end();
@@ -259,7 +280,7 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         let before = assert_equal(&sandbox, "re_undo.t").await;
         let sql = format!("alter table re_undo.t {clause}, algorithm=copy");
         let mut run =
-            Running::start(config.path(), &["apply", "--method", "toi", "--accept", "write-stall", "-e", &sql]);
+            Running::in_step(config.path(), &["apply", "--method", "toi", "--accept", "write-stall", "-e", &sql]);
         assert!(run.until("toi_sent", 1));
         until("the statement runs", Duration::from_secs(20), async || {
             let running =
@@ -302,7 +323,7 @@ async fn a_state_transfer_in_between() -> Result<(), Error> {
     database(&sandbox, "re_sst").await;
     sandbox.nodes()[0].execute("create table re_sst.t (id int primary key, a int)").await?;
     let sql = "alter table re_sst.t add index ia (a)";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("admitted", 1));
     run.signal(Signal::SIGKILL);
     run.end();
@@ -354,7 +375,7 @@ async fn other_balancers_are_refused() -> Result<(), Error> {
     sandbox.nodes()[0].execute("create table re_other.t (id int primary key, a int)").await?;
     let before = assert_equal(&sandbox, "re_other.t").await;
     let sql = "alter table re_other.t add index ia (a)";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("drained", 1));
     run.signal(Signal::SIGKILL);
     run.end();
@@ -371,7 +392,7 @@ async fn other_balancers_are_refused() -> Result<(), Error> {
     assert_all_home(&sandbox).await;
 
     // With no node out of rotation, the balancers must still be there for those that are to be drained.
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("run_started", 1));
     run.signal(Signal::SIGKILL);
     run.end();
@@ -478,7 +499,7 @@ async fn globals_of_the_server_change_nothing() -> Result<(), Error> {
         }
     }
     let sql = "alter table `re.glob`.`t``t` add index ib (b) comment 'say \"it\" with a \\'";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     let proven = run.lines.by_ref().map_while(Result::ok).find(|line| line.contains("\"kind\":\"rsu_proven\""));
     assert!(proven.is_some_and(|line| line.contains("\"gated\":true")), "RSU is proven at the gate");
     assert!(run.until("ddl_started", 1));
@@ -533,7 +554,7 @@ async fn everybody_is_told_first_of_a_dead_run() -> Result<(), Error> {
     database(&sandbox, "re_open").await;
     sandbox.nodes()[0].execute("create table re_open.t (id int primary key, a int)").await?;
     let sql = "alter table re_open.t add index ia (a)";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("rsu_proven", 2));
     run.signal(Signal::SIGKILL);
     run.end();

@@ -3,14 +3,17 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use galera_schema::sandbox::{Error, Sandbox};
+use galera_schema::sandbox::{Error, Node, Sandbox};
 use libtest_mimic::Trial;
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
-use crate::support::{database, schema_with, trial};
+use crate::support::{database, schema_with, trial, until};
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -41,6 +44,15 @@ async fn filled(sandbox: &Sandbox, name: &str) {
     node.execute(&format!("insert into {name}.t (n) select seq from mysql.seq_1_to_1000")).await.unwrap();
 }
 
+/// A session that keeps DDL off a table on one node. It reads no row, so InnoDB knows no transaction of it, and a run does not
+/// wait for it before it sends its statement.
+async fn holding(node: &Node, table: &str) -> Conn {
+    let mut holder = node.connect().await.unwrap();
+    let hold = format!("set wsrep_sync_wait = 1; select 1; start transaction read only; select 1 from {table} limit 0");
+    holder.query_drop(hold).await.unwrap();
+    holder
+}
+
 async fn come_and_go_under_load() -> Result<(), Error> {
     let sandbox = cluster().await;
     filled(&sandbox, "tr_load").await;
@@ -52,7 +64,7 @@ async fn come_and_go_under_load() -> Result<(), Error> {
     }
     let (over, written) = (AtomicBool::new(false), AtomicUsize::new(0));
     let client = async |node: usize| {
-        let mut conn = mysql_async::Conn::new(sandbox.nodes()[node].opts().unwrap()).await.unwrap();
+        let mut conn = sandbox.nodes()[node].connect().await.unwrap();
         while !over.load(Ordering::Relaxed) {
             let sql = "update tr_load.t set n = n + 1 where id = 1 + floor(rand() * 1000)";
             match conn.query_drop(sql).await {
@@ -82,27 +94,29 @@ async fn come_and_go_under_load() -> Result<(), Error> {
 async fn a_killed_run_is_finished() -> Result<(), Error> {
     let sandbox = cluster().await;
     let config = quick_config(&sandbox);
-    let mut left = vec![("abort", ""), ("resume", "own ")];
-    while let Some((command, expected)) = left.last().copied() {
+    let last = &sandbox.nodes()[2];
+    for (command, expected) in [("resume", "own "), ("abort", "")] {
         filled(&sandbox, "tr_kill").await;
+        let holder = holding(last, "tr_kill.t").await;
         let sql = "create trigger tr_kill.own before update on tr_kill.t for each row set new.seen = 1";
         let mut run = Running::start(config.path(), &["apply", "--yes", "-e", sql]);
         assert!(run.until("toi_sent", 1));
-        while triggers(&sandbox, "tr_kill").await[0].is_empty() {}
+        until("two nodes have the trigger", PATIENCE, async || !triggers(&sandbox, "tr_kill").await[1].is_empty())
+            .await;
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
-        // What was sent comes to its end by itself. The last node is as if it had not got its statement.
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let mut last = mysql_async::Conn::new(sandbox.nodes()[2].opts().unwrap()).await.unwrap();
-        last.query_drop("set wsrep_on = 0").await.unwrap();
-        last.query_drop("drop trigger if exists tr_kill.own").await.unwrap();
-        last.disconnect().await.unwrap();
-        let ended = schema_with(config.path(), &[command, "--yes"]).expect_code(0);
-        if ended.stdout.contains("No run is open") {
-            // It was killed after its end.
-            continue;
-        }
-        left.pop();
+        let sessions = format!(
+            "select count(*) from information_schema.processlist where user = substring_index(user(), '@', 1) and id not \
+             in (connection_id(), {})",
+            holder.id()
+        );
+        until("what was sent to the last node has given up", PATIENCE, async || {
+            last.value(&sessions).await.unwrap().as_deref() == Some("0")
+        })
+        .await;
+        holder.disconnect().await.unwrap();
+        assert_eq!(triggers(&sandbox, "tr_kill").await[2], "", "the run was killed half-way");
+        schema_with(config.path(), &[command, "--yes"]).expect_code(0);
         let found = triggers(&sandbox, "tr_kill").await;
         assert!(found.iter().all(|one| *one == found[0] && one.starts_with(expected)), "{command}: {found:?}");
         assert_eq!(found[0].is_empty(), expected.is_empty(), "{command}: {found:?}");
@@ -119,15 +133,12 @@ async fn a_forgotten_name_is_no_obstacle() -> Result<(), Error> {
         .execute("create trigger tr_name.own before update on tr_name.t for each row set new.seen = 1")
         .await?;
     // The first node has to wait for this transaction, and so the others have not got their statement yet.
-    let mut writer = mysql_async::Conn::new(sandbox.nodes()[0].opts()?).await.unwrap();
-    writer.query_drop("begin").await.unwrap();
-    writer.query_drop("update tr_name.t set n = 0 where id = 1").await.unwrap();
+    let holder = holding(&sandbox.nodes()[0], "tr_name.t").await;
     let config = quick_config(&sandbox);
     let mut run = Running::start(config.path(), &["apply", "--yes", "-e", "use tr_name; drop trigger own"]);
     assert!(run.until("toi_sent", 1));
     std::fs::remove_file(sandbox.nodes()[1].data_dir().join("tr_name/own.TRN")).unwrap();
-    writer.query_drop("commit").await.unwrap();
-    writer.disconnect().await.unwrap();
+    holder.disconnect().await.unwrap();
     let (code, reason) = run.end_with_reason();
     assert_eq!(code, 0, "{reason}");
     assert_eq!(triggers(&sandbox, "tr_name").await, ["", "", ""]);
