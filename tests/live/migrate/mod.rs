@@ -1,6 +1,7 @@
 //! Migration tools through the endpoint: what their sessions have, which answers they get, how their histories end, and what
 //! becomes of them when they are killed.
 
+mod applications;
 mod frameworks;
 
 pub use frameworks::python;
@@ -17,7 +18,8 @@ use crate::support::{Ran, database, program, schema, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![
+    let mut tests = applications::tests();
+    tests.extend([
         trial("migrate::frameworks_end_as_without_the_endpoint", frameworks::frameworks_end_as_without_the_endpoint),
         trial("migrate::a_session_keeps_what_it_has", a_session_keeps_what_it_has),
         trial("migrate::refusals_are_errors_that_a_server_could_give", refusals_are_errors_that_a_server_could_give),
@@ -33,7 +35,8 @@ pub fn tests() -> Vec<Trial> {
             "migrate::a_change_of_rows_that_loses_against_clients_goes_on",
             a_change_of_rows_that_loses_against_clients_goes_on,
         ),
-    ]
+    ]);
+    tests
 }
 
 /// A configuration with a longest stall. Under the shortest ones any index is built node by node.
