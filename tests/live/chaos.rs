@@ -1,17 +1,23 @@
 //! Random migrations with random faults, on live clusters under load, from a seed. Up to three faults strike one
 //! migration, also while `resume` or `abort` brings it home. After each migration holds what `docs/reliability.md`
-//! promises: every acknowledged write is there, all nodes hold the same schema, are in rotation and Synced, nothing is left
-//! over, and the exit codes were true.
+//! promises: every acknowledged write is there, no node was voted out, all nodes hold the same schema and rows, are in
+//! rotation and Synced, nothing is left over, and the exit codes were true.
+//!
+//! Only the set-up of a round is ever repeated. Once the migration has begun, the first failure counts.
 //!
 //! `tests/chaos` runs as many as wanted; among the other live tests it is left out.
 
+mod votes;
+
 use std::collections::VecDeque;
 use std::fmt::Write;
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use galera_schema::sandbox::workload::{Ledger, Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Node, Sandbox};
 use libtest_mimic::{Completion, Trial};
@@ -19,22 +25,26 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::task::JoinHandle;
 
+use self::votes::Votes;
+use crate::referee::snapshot::Snapshot;
 use crate::resume::quick_config;
 use crate::running::{assert_all_home, assert_equal, cluster};
 use crate::servers::note;
-use crate::support::{Ran, block_on, program, schema_with, until};
+use crate::support::{Ran, block_on, program, schema_with, trial, until};
 
 /// Three clusters take turns with the seeds, because a round mostly waits.
 pub fn tests() -> Vec<Trial> {
     let cluster = || block_on(random_faults_in_random_migrations()).map_err(Into::into);
     (1..=3)
         .map(|number| Trial::ignorable_test(format!("chaos::random_faults_in_random_migrations_{number}"), cluster))
+        .chain([trial("chaos::votes_and_their_causes_are_seen", votes::votes_and_their_causes_are_seen)])
         .collect()
 }
 
 /// The longest that one command may take, faults included.
 const HANGS: Duration = Duration::from_secs(240);
 const ROWS: u64 = 30_000;
+const DATABASE: &str = "chaos";
 const TABLE: &str = "chaos.orders";
 
 /// How many clusters there are, how many rounds have begun, and how many faults were survived.
@@ -63,6 +73,8 @@ struct Migration {
     mark: String,
     /// The column that counts how often the migration has changed a row.
     counter: Option<String>,
+    /// It changes a column's type node by node: meanwhile the nodes need `slave_type_conversions`.
+    converts: bool,
 }
 
 impl Migration {
@@ -78,17 +90,18 @@ impl Migration {
             // Guards keep the old range meanwhile.
             6 => {
                 let statements = vec![format!("alter table {TABLE} modify customer bigint unsigned not null")];
-                return Self { statements, method: "rsu", mark: "customer bigint(20) unsigned".into(), counter: None };
+                let mark = "customer bigint(20) unsigned".into();
+                return Self { statements, method: "rsu", mark, counter: None, converts: true };
             }
             _ => {
                 let statements = vec![
                     format!("alter table {TABLE} add column {mark} int not null default 0"),
                     format!("update {TABLE} set {mark} = {mark} + 1"),
                 ];
-                return Self { statements, method: "auto", counter: Some(mark.clone()), mark };
+                return Self { statements, method: "auto", counter: Some(mark.clone()), mark, converts: false };
             }
         };
-        Self { statements: vec![format!("alter table {TABLE} {change}")], method, mark, counter: None }
+        Self { statements: vec![format!("alter table {TABLE} {change}")], method, mark, counter: None, converts: false }
     }
 }
 
@@ -153,8 +166,12 @@ struct Round<'a> {
     alone: bool,
     /// How many faults struck while a command ran.
     struck: u64,
-    /// How often a node had to be started again that Galera had thrown out, late, for a fault of before.
+    /// How often a node had to be started again that was voted out, late, for a fault of before.
     healed: u64,
+    votes: &'a mut Votes,
+    /// The nodes that were started again while a column's type rolled.
+    without_conversions: Vec<String>,
+    converts: bool,
 }
 
 async fn random_faults_in_random_migrations() -> Result<Completion, String> {
@@ -167,12 +184,33 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
     if wanted == 1 && lane > 0 {
         return Ok(Completion::ignored_with("one cluster is enough for one fault"));
     }
-    let sandbox = cluster().await;
-    let config = quick_config(&sandbox);
+    let mut sandbox = cluster().await;
+    let mut votes = Votes::from_now(&sandbox);
     let goes_on = || SURVIVED.load(Ordering::Relaxed) < wanted && !FAILED.load(Ordering::Relaxed);
     while goes_on() && started.elapsed() < until {
         // Each from a seed of its own, so that one alone can be run again.
         let seed = first + BEGUN.fetch_add(1, Ordering::Relaxed);
+        let failed = |why: String| {
+            // The other clusters may still be at work for minutes.
+            eprintln!("chaos: seed {seed} FAILED\n{why}");
+            FAILED.store(true, Ordering::Relaxed);
+            format!("{why}\nAgain: tests/chaos 1 {seed}")
+        };
+        let begun = Instant::now();
+        let mut workload = set_up(&sandbox).await;
+        if let Some(vote) = votes.since_last_look().first() {
+            return Err(failed(format!("Before the migration began: {vote}")));
+        }
+        if let Err(why) = &workload {
+            note(&format!("chaos: seed {seed} was set up a second time: {why}"));
+            // One that is not healthy is replaced.
+            drop(sandbox);
+            sandbox = cluster().await;
+            votes = Votes::from_now(&sandbox);
+            workload = set_up(&sandbox).await;
+        }
+        let workload = workload.map_err(failed)?;
+        let config = quick_config(&sandbox);
         let mut round = Round {
             sandbox: &sandbox,
             config: config.path(),
@@ -180,35 +218,47 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             struck: 0,
             healed: 0,
             alone: wanted == 1,
+            votes: &mut votes,
+            without_conversions: Vec::new(),
+            converts: false,
         };
-        let begun = Instant::now();
         // A check that panics must say which seed it was, too.
-        let lived = futures_util::FutureExt::catch_unwind(std::panic::AssertUnwindSafe(round.live(seed))).await;
+        let lived = AssertUnwindSafe(round.live(seed, workload)).catch_unwind().await;
         let lived = lived.unwrap_or_else(|_| Err("A check failed, see above.".to_owned()));
+        // A vote explains whatever else went wrong.
+        let lived = round.nobody_was_voted_out().and(lived);
         let survived = SURVIVED.fetch_add(round.struck, Ordering::Relaxed) + round.struck;
         eprintln!("chaos {survived} {:.1} s  {}", begun.elapsed().as_secs_f64(), round.story);
-        let Err(why) = lived else { continue };
-        // The other clusters may still be at work for minutes.
-        eprintln!("chaos: seed {seed} FAILED\n{why}");
-        let tries = number("SCHEMA_CHAOS_TRIES").unwrap_or(0);
-        if tries > 0 && (0..tries).all(|_| lives_again(seed)) {
-            note(&format!("chaos: seed {seed} failed once, and then ran {tries} times without a failure: {why}"));
-            // This cluster may not be whole any more.
-            break;
-        }
-        FAILED.store(true, Ordering::Relaxed);
-        return Err(format!("{}\nAgain: tests/chaos 1 {seed}", round.story));
+        lived.map_err(|why| failed(format!("{}\n{why}", round.story)))?;
     }
     eprintln!("chaos: {} faults in {:.0} s", SURVIVED.load(Ordering::Relaxed), started.elapsed().as_secs_f64());
     Ok(Completion::Completed)
 }
 
-/// Plays one seed on a cluster of its own.
-fn lives_again(seed: u64) -> bool {
-    let mut again = Command::new(std::env::current_exe().unwrap());
-    again.args(["--nocapture", "chaos::random_faults_in_random_migrations_1"]);
-    again.env("SCHEMA_CHAOS_FAULTS", "1").env("SCHEMA_CHAOS_SEED", seed.to_string()).env_remove("SCHEMA_CHAOS_TRIES");
-    again.status().unwrap().success()
+/// Fills the table and starts the application. The tool has no part in it.
+async fn set_up(sandbox: &Sandbox) -> Result<Workload, String> {
+    let profile = Profile {
+        database: DATABASE.into(),
+        rows: ROWS,
+        clients: 6,
+        pace: Duration::from_millis(40),
+        patience: Duration::from_secs(20),
+        ..Profile::default()
+    };
+    sandbox.nodes()[0]
+        .execute(&format!("drop database if exists {DATABASE}"))
+        .await
+        .map_err(|error| error.to_string())?;
+    prepare(sandbox, &profile.database, profile.clients).await.map_err(|error| error.to_string())?;
+    fill(sandbox, &profile.database, profile.rows, |_| ()).await.map_err(|error| error.to_string())?;
+    let workload = Workload::start(sandbox.app_opts().map_err(|error| error.to_string())?, profile).unwrap();
+    while workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes <= 20 {
+        if workload.now() > Duration::from_secs(30) {
+            return Err("The application does not write.".to_owned());
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Ok(workload)
 }
 
 impl<'a> Round<'a> {
@@ -219,7 +269,7 @@ impl<'a> Round<'a> {
         let _ = write!(self.story, "{what}; ");
     }
 
-    async fn live(&mut self, seed: u64) -> Result<(), String> {
+    async fn live(&mut self, seed: u64, workload: Workload) -> Result<(), String> {
         let mut dice = Dice(seed);
         let migration = Migration::roll(&mut dice, seed);
         let mut faults: Faults = (0..=dice.below(3))
@@ -227,24 +277,7 @@ impl<'a> Round<'a> {
             .collect();
         let mut way_home = if dice.below(3) == 0 { "abort" } else { "resume" };
         self.tell(format!("{} ({})", migration.statements.join("; "), migration.method));
-
-        let profile = Profile {
-            database: "chaos".into(),
-            rows: ROWS,
-            clients: 6,
-            pace: Duration::from_millis(40),
-            patience: Duration::from_secs(20),
-            ..Profile::default()
-        };
-        let nodes = self.sandbox.nodes();
-        nodes[0].execute("drop database if exists chaos").await.map_err(|error| error.to_string())?;
-        prepare(self.sandbox, &profile.database, profile.clients).await.map_err(|error| error.to_string())?;
-        fill(self.sandbox, &profile.database, profile.rows, |_| ()).await.map_err(|error| error.to_string())?;
-        let workload = Workload::start(self.sandbox.app_opts().map_err(|error| error.to_string())?, profile).unwrap();
-        until("the application writes", Duration::from_secs(30), async || {
-            workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes > 20
-        })
-        .await;
+        self.converts = migration.converts;
 
         let mut arguments = vec!["apply", "--yes", "--method", migration.method];
         arguments.extend(migration.statements.iter().flat_map(|sql| ["-e", sql]));
@@ -254,7 +287,7 @@ impl<'a> Round<'a> {
             let ran = self.command(&arguments, &mut faults).await?;
             self.tell(format!("{} ended with {}", arguments[0], ran.code));
             let _ = write!(said, "--- {}\n{}{}", arguments[0], ran.stdout, ran.stderr);
-            let lost = self.heal(&arguments).await;
+            let lost = self.heal(&arguments).await.map_err(|why| format!("{why}\n{said}"))?;
             let came = self.came(&migration, arguments[0], &ran).await;
             if let Some(done) = came {
                 break done;
@@ -331,11 +364,11 @@ impl<'a> Round<'a> {
             }
             Fault::KilledNode(node) => {
                 let _ = nodes[node].kill().await;
-                started_again(&nodes[node]).await;
+                self.start_again(&nodes[node]).await;
             }
             Fault::StoppedNode(node) => {
                 let _ = nodes[node].stop().await;
-                started_again(&nodes[node]).await;
+                self.start_again(&nodes[node]).await;
             }
             Fault::FrozenNode(node, seconds) => frozen(&[&nodes[node]], seconds).await,
             Fault::CutNode(node, seconds) => {
@@ -381,10 +414,43 @@ impl<'a> Round<'a> {
         }
     }
 
+    /// As a service manager does: again when the server gives up. Its log keeps any vote.
+    async fn start_again(&mut self, node: &Node) {
+        if self.converts {
+            self.without_conversions.push(node.name().to_owned());
+        }
+        for _ in 0..4 {
+            if node.start().await.is_ok() {
+                return;
+            }
+            let _ = node.kill().await;
+        }
+    }
+
+    /// Fails when a node was voted out as inconsistent.
+    ///
+    /// One vote is a known limit (docs/reliability.md), and is reported instead: a node that restarts while a column's type
+    /// rolls has lost `slave_type_conversions`, and refuses rows of the other type.
+    fn nobody_was_voted_out(&mut self) -> Result<(), String> {
+        for vote in self.votes.since_last_look() {
+            if !(vote.is_about_a_conversion() && self.without_conversions.contains(&vote.node)) {
+                return Err(vote.to_string());
+            }
+            let name = &vote.node;
+            note(&format!(
+                "chaos: known limit: {name} restarted during a roll of a type and was voted out. {}",
+                self.story
+            ));
+            self.tell(format!("{name} was voted out with error 1677"));
+        }
+        Ok(())
+    }
+
     /// What a person would start again is started again. Gives the nodes that do not come back as long as the others have
     /// different schemas.
-    async fn heal(&mut self, command: &[&str]) -> Vec<&'a Node> {
+    async fn heal(&mut self, command: &[&str]) -> Result<Vec<&'a Node>, String> {
         let sandbox = self.sandbox;
+        self.nobody_was_voted_out()?;
         self.bootstrap_where_nobody_is_primary().await;
         for node in sandbox.nodes() {
             if command.contains(&node.name()) {
@@ -393,12 +459,15 @@ impl<'a> Round<'a> {
             }
             let state = node.status("wsrep_local_state_comment").await.ok().flatten();
             if node.is_running() && state.as_deref() == Some("Inconsistent") {
-                self.tell(format!("{} was expelled", node.name()));
+                self.nobody_was_voted_out()?;
+                if !self.without_conversions.iter().any(|name| name == node.name()) {
+                    return Err(format!("{} is Inconsistent", node.name()));
+                }
                 self.healed += 1;
                 let _ = node.kill().await;
             }
             if !node.is_running() {
-                started_again(node).await;
+                self.start_again(node).await;
             }
         }
         let (here, lost): (Vec<&Node>, Vec<&Node>) = sandbox.nodes().iter().partition(|node| node.is_running());
@@ -415,7 +484,7 @@ impl<'a> Round<'a> {
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
         }
-        lost
+        Ok(lost)
     }
 
     /// Two nodes that went at the same moment leave no primary component, and Galera does not form one by itself then.
@@ -430,8 +499,14 @@ impl<'a> Round<'a> {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
         self.tell("no node is in a primary component: bootstrapped by hand");
-        let running = self.sandbox.nodes().iter().find(|node| node.is_running());
-        if let Some(node) = running {
+        // Any other than the most advanced one would lose writes.
+        let mut positions = Vec::new();
+        for node in self.sandbox.nodes() {
+            let position = node.status("wsrep_last_committed").await.ok().flatten();
+            positions
+                .extend(position.and_then(|position| position.parse::<i64>().ok()).map(|position| (position, node)));
+        }
+        if let Some((_, node)) = positions.into_iter().max_by_key(|(position, _)| *position) {
             let _ = node.execute("set global wsrep_provider_options = 'pc.bootstrap=YES'").await;
         }
     }
@@ -461,8 +536,16 @@ impl<'a> Round<'a> {
         {
             return Err(format!("a run is still open:\n{}", status.stdout));
         }
+        let first = Snapshot::take(&self.sandbox.nodes()[0], DATABASE, &[]).await.map_err(|error| error.to_string())?;
+        for node in &self.sandbox.nodes()[1..] {
+            let differences =
+                Snapshot::take(node, DATABASE, &[]).await.map_err(|error| error.to_string())?.unlike(&first);
+            if !differences.is_empty() {
+                return Err(format!("{} differs from the first node: {differences:#?}", node.name()));
+            }
+        }
         for node in self.sandbox.nodes() {
-            let losses = ledger.check(node, "chaos").await.map_err(|error| error.to_string())?;
+            let losses = ledger.check(node, DATABASE).await.map_err(|error| error.to_string())?;
             if !losses.lost.is_empty() {
                 return Err(format!("acknowledged writes are missing on {}: {losses:?}", node.name()));
             }
@@ -489,16 +572,6 @@ const LEFT_OVER: &str = "select group_concat(name) from (
     union all select table_name from information_schema.tables
         where table_schema = 'chaos' and table_name not in ('orders', 'accounts', 'ledger')
     ) left_over";
-
-/// As a service manager does: again when the server gives up.
-async fn started_again(node: &Node) {
-    for _ in 0..4 {
-        if let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(40), node.start()).await {
-            return;
-        }
-        let _ = node.kill().await;
-    }
-}
 
 async fn frozen(nodes: &[&Node], seconds: u64) {
     for node in nodes {
