@@ -1,4 +1,4 @@
-//! Every command line in the documents is one that this program takes.
+//! The documents agree with the program: their command lines parse, their tables are complete, their links lead somewhere.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,15 +7,27 @@ use clap::error::ErrorKind;
 
 use super::help;
 
-fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn files_below(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            pages(&path, found);
-        } else if path.extension().is_some_and(|ending| ending == "md") {
+            found.extend(files_below(&path, extension));
+        } else if path.extension().is_some_and(|ending| ending == extension) {
             found.push(path);
         }
     }
+    found
+}
+
+fn pages() -> Vec<PathBuf> {
+    let mut pages = files_below(&root().join("docs"), "md");
+    pages.push(root().join("README.md"));
+    pages
 }
 
 /// The command lines of a page: the lines of its blocks that begin with `schema` or with `$ schema`, what stands in backquotes in
@@ -67,11 +79,8 @@ fn words(line: &str) -> Vec<String> {
 
 #[test]
 fn the_documents_name_commands_that_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut files = vec![root.join("README.md")];
-    pages(&root.join("docs"), &mut files);
     let (mut wrong, mut seen) = (Vec::new(), 0);
-    for file in files.iter().filter(|file| !file.ends_with("changelog.md")) {
+    for file in pages().iter().filter(|file| !file.ends_with("changelog.md")) {
         for line in commands(&fs::read_to_string(file).unwrap()) {
             // A table of commands has its alternatives in one line, and an example may leave something out.
             if ["...", "…", "[", "{{", "COMMAND", "\\|"].iter().any(|sign| line.contains(sign)) {
@@ -86,7 +95,7 @@ fn the_documents_name_commands_that_exist() {
             );
             if typed {
                 let first = error.to_string().lines().next().unwrap_or_default().to_owned();
-                wrong.push(format!("{}: schema {line}\n    {first}", file.strip_prefix(root).unwrap().display()));
+                wrong.push(format!("{}: schema {line}\n    {first}", file.strip_prefix(root()).unwrap().display()));
             }
         }
     }
@@ -98,4 +107,59 @@ fn the_documents_name_commands_that_exist() {
 fn a_wrong_one_is_found() {
     assert_eq!(commands("x `schema plan --nope` y\n\n    schema lint a.sql # b\n"), ["plan --nope", "lint a.sql # b"]);
     assert_eq!(words("plan -e 'A B' --x=\"c d\" && schema y"), ["plan", "-e", "A B", "--x=c d"]);
+}
+
+/// The anchor that GitHub gives a heading.
+fn anchor(heading: &str) -> String {
+    let kept = heading.trim().chars().filter(|char| char.is_alphanumeric() || " -_".contains(*char));
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
+}
+
+#[test]
+fn links_lead_to_files_and_headings() {
+    let (mut broken, mut seen) = (Vec::new(), 0);
+    for page in pages() {
+        let text = fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.starts_with("http")) {
+            seen += 1;
+            let (path, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { page.clone() } else { page.parent().unwrap().join(path) };
+            let has_heading = |text: String| {
+                text.lines().any(|line| line.starts_with('#') && anchor(line.trim_start_matches('#')) == heading)
+            };
+            if !target.exists() || !(heading.is_empty() || fs::read_to_string(&target).is_ok_and(has_heading)) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    assert!(seen > 100, "only {seen} links were found");
+}
+
+/// The string literals that follow `marker` in the source files of a folder.
+fn literals_after(marker: &str, folder: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for file in files_below(&root().join(folder), "rs") {
+        for rest in fs::read_to_string(file).unwrap().split(marker).skip(1) {
+            let literal = rest.trim_start().strip_prefix('"').and_then(|rest| rest.split('"').next());
+            found.extend(literal.map(ToOwned::to_owned));
+        }
+    }
+    assert!(!found.is_empty(), "`{marker}` is nowhere in {folder}");
+    found
+}
+
+#[test]
+fn every_condition_and_check_is_listed() {
+    for (page, marker, folder) in [
+        ("docs/accept.md", "sides.condition(", "src/ddl/compat"),
+        ("docs/accept.md", "sides.kept(", "src/ddl/compat"),
+        ("docs/checks.md", " name:", "src/plan/check"),
+    ] {
+        let text = fs::read_to_string(root().join(page)).unwrap();
+        for code in literals_after(marker, folder) {
+            assert!(text.contains(&format!("`{code}`")), "{page} lacks `{code}`");
+        }
+    }
 }

@@ -14,8 +14,14 @@ pub fn tests() -> Vec<Trial> {
     vec![trial("guide::every_command_runs", every_command_runs)]
 }
 
-const PAGES: [&str; 5] =
-    ["README.md", "docs/guide/change.md", "docs/guide/frameworks.md", "docs/guide/review.md", "docs/guide/stopped.md"];
+const PAGES: [&str; 6] = [
+    "README.md",
+    "docs/guide/change.md",
+    "docs/guide/environments.md",
+    "docs/guide/frameworks.md",
+    "docs/guide/review.md",
+    "docs/guide/stopped.md",
+];
 
 /// What has a test of its own, or makes a cluster of its own.
 const ELSEWHERE: [&str; 5] = ["schema init", "schema migrate", "schema lock", "schema sandbox", "schema demo"];
