@@ -3,7 +3,7 @@
 //! [`Fleet`] is the entry point: all balancers of the configuration together. There is one file or folder for each
 //! kind, and all of them keep the rules of the [`Balancer`] trait. What was found is remembered *before* anything is
 //! changed ([`Balancer::remember`]), in a form that goes into the journal, so that another process can put it back.
-//! Every call is set, read back and compared. `docs/balancers.md` says what was proven on the real programs.
+//! Every call is set, read back and compared. `docs/dev/drains.md` has the order of a drain.
 
 mod command;
 mod empty;

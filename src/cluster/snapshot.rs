@@ -1,7 +1,7 @@
 //! Reads a node's schema in bulk.
 //!
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
-//! many objects at once, `docs/verify.md` has the measurements behind this.
+//! many objects at once, `docs/dev/run.md` says why.
 
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
 use crate::plan::GUARD_PREFIX;

@@ -25,11 +25,11 @@ const ONE_MORE_FILE: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
 const ONE_MORE_TABLE: f64 = 0.6;
 
 /// By how much more expensive work is on rows that are not in memory: measured on tables of two and eight times the buffer pool,
-/// three servers on one disk (docs/plan.md). Keys are read once and sorted in files.
+/// three servers on one disk (docs/dev/planner.md). Keys are read once and sorted in files.
 const OUT_OF_MEMORY: [f64; 3] = [2.4, 1.8, 1.8];
 
 /// Seconds for an entry that a copy puts into a page of a key that is not in memory: it is read, and written back soon. On a
-/// table of 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/plan.md).
+/// table of 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/dev/planner.md).
 const MISSED_PAGE: f64 = 25e-6;
 
 /// The part of the buffer pool that stays with the keys while rows are copied through it.

@@ -92,7 +92,7 @@ pub struct Costs {
 }
 
 impl Default for Costs {
-    /// Two to three times what three servers on four busy cores needed (docs/plan.md).
+    /// Two to three times what three servers on four busy cores needed (docs/dev/planner.md).
     fn default() -> Self {
         Self {
             brief: 0.014,
@@ -237,7 +237,7 @@ const ROWS_AT_ALL: f64 = 0.05;
 const FASTEST: f64 = 0.1;
 
 /// By how much tables with more columns than the scratch tables, on nodes that also do other things, took longer than a
-/// calibration showed: building keys, rebuilding, copying (docs/plan.md). Measured was 1.0 to 1.6; too long is the better error.
+/// calibration showed: building keys, rebuilding, copying (docs/dev/planner.md). Measured was 1.0 to 1.6; too long is the better error.
 const REAL_TABLES: [f64; 3] = [1.2, 1.2, 1.35];
 
 impl Rates {

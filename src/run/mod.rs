@@ -6,7 +6,7 @@
 //! same thing as a run that was never interrupted: it observes, and does what is missing.
 //!
 //! The journal holds the state as it stands before each action that changes something, so the journal's last row is
-//! all that another process needs. `docs/run.md` describes it.
+//! all that another process needs. `docs/dev/run.md` describes it.
 
 mod action;
 mod decide;

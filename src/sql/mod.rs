@@ -2,7 +2,7 @@
 //!
 //! [`split`] reads a migration file into pieces that, joined, give the file back byte for byte. [`Statement::tokens`]
 //! reads one statement as a server of the dialect's version would: what an executable comment holds is either
-//! visible or not there. `docs/sql.md` has more.
+//! visible or not there. `docs/dev/sql.md` has more.
 
 mod blocks;
 mod body;

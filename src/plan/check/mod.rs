@@ -1,7 +1,7 @@
 //! What must hold before a plan may run: named checks, one file each.
 //!
 //! A check looks at values only. It says what it saw and what to do; a check that could not see what it needs has not
-//! passed. `docs/plan.md` lists them.
+//! passed. `docs/checks.md` lists them.
 
 mod activity;
 mod balancer;

@@ -89,7 +89,7 @@ async fn pooled_clients_notice_nothing() -> Outcome {
     );
     assert_eq!(Figures::of(&recording, recording.whole()).failed, std::collections::BTreeMap::new());
     // Clients that hang on a drained node would wait for its return, which takes seconds. The ratio of the gaps is
-    // printed above and recorded in docs/balancers.md: on a busy machine it would only measure the machine.
+    // printed above: on a busy machine it would only measure the machine.
     let limit = (2 * quiet.longest_write_gap).max(Duration::from_secs(1));
     assert!(rolling.longest_write_gap <= limit, "{:?} > {limit:?}", rolling.longest_write_gap);
     for node in sandbox.nodes() {
