@@ -11,8 +11,8 @@ use super::ast::{
     AlterTable, BaseType, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement, is_clock,
 };
 use super::compat::render::{definition, qualified};
-use super::model::{Column, ColumnDefault, Table};
-use crate::sql::{Dialect, Span, quote_name, tokens};
+use super::model::{Column, ColumnDefault, Key, Table};
+use crate::sql::{Dialect, Span, TokenKind, quote_name, tokens};
 
 /// A statement that makes the nodes' rows differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,20 +33,24 @@ pub struct Alike {
 }
 
 /// The code of the reason why a statement may not run on all nodes at once.
-const ROWS_DIFFER: &str = "rows-differ";
+pub(crate) const ROWS_DIFFER: &str = "rows-differ";
+
+/// The same for a statement that all nodes run alike at once, and not one after the other.
+pub(crate) const ROWS_DIFFER_IN_ROLL: &str = "rows-differ-in-roll";
 
 /// What `statement` lets each node compute for itself in rows that are there. `text` is what it was parsed from; `before` and
-/// `after` are its table.
+/// `after` are its table. `zone` is the time zone of the session, as it was written, where the servers have another one.
 pub(crate) fn own_values(
     statement: &Statement,
     text: &str,
     before: &Table,
     after: &Table,
     dialect: Dialect,
+    zone: Option<&str>,
 ) -> Option<OwnValues> {
     let Body::AlterTable(alter) = &statement.body else { return None };
-    let maker = Maker { alter, text, before, after, dialect };
-    maker.numbered().or_else(|| maker.filled()).or_else(|| maker.replaced())
+    let maker = Maker { alter, text, before, after, dialect, zone };
+    maker.deduplicated().or_else(|| maker.numbered()).or_else(|| maker.filled()).or_else(|| maker.replaced())
 }
 
 /// Whether an expression reads the clock with digits after the second, as `NOW(6)` does.
@@ -64,6 +68,7 @@ struct Maker<'a> {
     before: &'a Table,
     after: &'a Table,
     dialect: Dialect,
+    zone: Option<&'a str>,
 }
 
 /// What a new column has in the rows that are there.
@@ -97,6 +102,16 @@ impl Maker<'_> {
             text.replace_range(span.start as usize..span.end as usize, new);
         }
         text
+    }
+
+    /// ALTER IGNORE keeps the first of several duplicates, in a table which has no order of its own.
+    fn deduplicated(&self) -> Option<OwnValues> {
+        let is_new = |key: &Key| key.kind.is_unique() && self.before.keys.iter().all(|old| old.id != key.id);
+        let chooses = self.alter.ignore && self.after.keys.iter().any(is_new);
+        let why = "The table has no primary key, so each node would keep another one of the duplicates. Add ORDER BY with \
+                   all of its columns, or delete the duplicates first and leave out IGNORE.";
+        (chooses && self.before.clustered_key().is_none() && !self.sorted())
+            .then(|| OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: None })
     }
 
     /// A new column that numbers the rows of a table which has no order of its own.
@@ -174,41 +189,40 @@ impl Maker<'_> {
         Some(OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: self.filled_alike(&fills) })
     }
 
-    /// A TIMESTAMP that loses NULL: the server puts the time of the change in its place.
+    /// A TIMESTAMP that loses NULL: the server puts the time of the change in its place, whatever the default is.
     fn replaced(&self) -> Option<OwnValues> {
-        let replaces = |new: &&Column| {
-            let old = self.before.column_by_id(new.id);
-            new.data_type.base == BaseType::Timestamp
-                && new.default == ColumnDefault::Now
-                && !new.nullable
-                && old.is_some_and(|old| old.nullable && old.data_type.base == BaseType::Timestamp)
+        let replaces = |new: &'_ Column| {
+            let is_strict = new.data_type.base == BaseType::Timestamp && !new.nullable;
+            self.before.column_by_id(new.id).filter(|old| is_strict && old.nullable)
         };
-        let new = self.after.columns.iter().find(replaces)?;
-        let old = self.before.column_by_id(new.id)?;
-        let name = quote_name(&old.name);
-        let mut set = vec![format!("{name} = CURRENT_TIMESTAMP({})", new.data_type.decimals.unwrap_or(0))];
-        set.extend(self.untouched(old));
-        let first = format!("UPDATE {} SET {} WHERE {name} IS NULL", self.table(), set.join(", "));
-        let statements = vec![first, self.text.to_owned()];
-        let why = format!("Each node would put a time of its own in the place of NULL in `{}`.", old.name);
+        let columns: Vec<&Column> = self.after.columns.iter().filter_map(replaces).collect();
+        let why = format!("Each node would put a time of its own in the place of NULL in `{}`.", columns.first()?.name);
+        let mut statements = Vec::new();
+        for old in &columns {
+            let name = quote_name(&old.name);
+            let mut set = vec![format!("{name} = CURRENT_TIMESTAMP({})", old.data_type.decimals.unwrap_or(0))];
+            set.extend(untouched(self.before, &[old]));
+            statements.push(format!("UPDATE {} SET {} WHERE {name} IS NULL", self.table(), set.join(", ")));
+        }
+        statements.push(self.text.to_owned());
+        let holds_time = |old: &&Column| matches!(old.data_type.base, BaseType::Timestamp | BaseType::DateTime);
+        let is_equal = self.before.versioning.is_none() && columns.iter().all(holds_time);
+        let has_fraction =
+            |old: &&Column| self.after.column_by_id(old.id).is_some_and(|new| new.data_type.decimals.unwrap_or(0) > 0);
+        let code = if columns.iter().any(has_fraction) { ROWS_DIFFER } else { ROWS_DIFFER_IN_ROLL };
         Some(OwnValues {
-            why: Reason::new(ROWS_DIFFER, why),
-            instead: self.before.versioning.is_none().then_some(Alike { statements, updates: true }),
+            why: Reason::new(code, why),
+            instead: is_equal.then_some(Alike { statements, updates: true }),
         })
     }
 
-    /// Assignments that keep columns which an UPDATE would set to the time. ALTER TABLE does not touch them, and neither may
-    /// what runs in its place.
-    fn untouched(&self, but: &Column) -> impl Iterator<Item = String> {
-        let touched = self.before.columns.iter().filter(move |column| column.on_update_now && column.id != but.id);
-        touched.map(|column| format!("{0} = {0}", quote_name(&column.name)))
-    }
-
     fn fill(&self, column: &ColumnDef) -> Option<Fill> {
+        let new = self.column(column).filter(|new| self.before.column_by_id(new.id).is_none())?;
         match column.default.as_ref()? {
             // The server writes as many digits as the column has, whatever stands here.
             DefaultValue::Now(expr) => {
-                (self.column(column)?.data_type.decimals.unwrap_or(0) > 0).then_some(Fill::Moment(expr.span))
+                let own = new.data_type.decimals.unwrap_or(0) > 0 || self.local_zone(new).is_some();
+                own.then_some(Fill::Moment(expr.span))
             }
             DefaultValue::Expression(expr) => {
                 let own = !expr.facts.is_moment() || self.has_fraction(expr);
@@ -218,6 +232,12 @@ impl Maker<'_> {
         }
     }
 
+    /// The zone in which a column gets the current time, where the other nodes would not know it and a text can name it.
+    fn local_zone(&self, column: &Column) -> Option<&str> {
+        let is_literal = |zone: &&str| matches!(tokens(zone, self.dialect)[..], [one] if one.kind == TokenKind::String);
+        self.zone.filter(is_literal).filter(|_| column.data_type.base != BaseType::Timestamp)
+    }
+
     fn has_fraction(&self, expr: &Expr) -> bool {
         reads_fraction(expr.span.of(self.text), self.dialect)
     }
@@ -225,14 +245,23 @@ impl Maker<'_> {
     fn filled_alike(&self, fills: &[(&ColumnDef, Fill)]) -> Option<Alike> {
         let table = self.table();
         let (mut places, mut defaults, mut values, mut strict) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut filled = Vec::new();
         for (column, fill) in fills {
             let new = self.column(column)?;
             match fill {
                 Fill::Moment(default) => {
-                    places.push((*default, "(NOW() + INTERVAL 0 SECOND)".to_owned()));
+                    let now = self.local_zone(new).map_or_else(
+                        || "(NOW() + INTERVAL 0 SECOND)".to_owned(),
+                        |zone| format!("(CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', {zone}))"),
+                    );
+                    places.push((*default, now));
                     defaults.push(format!("MODIFY COLUMN {}", definition(self.after, new)));
                 }
                 Fill::Rows(default) => {
+                    if self.is_needed_at_once(new) {
+                        return None;
+                    }
+                    filled.push(new);
                     places.extend(self.without_not_null(column, *default));
                     let mut open = new.clone();
                     open.nullable = true;
@@ -253,13 +282,24 @@ impl Maker<'_> {
                 return None;
             }
             let mut set: Vec<String> = values.iter().map(|name| format!("{name} = DEFAULT")).collect();
-            set.extend(self.untouched(self.column(fills.first()?.0)?));
+            set.extend(untouched(self.after, &filled));
             statements.push(format!("UPDATE {table} SET {} WHERE {first} IS NULL", set.join(", ")));
         }
         if !strict.is_empty() {
             statements.push(alter(&strict));
         }
         Some(Alike { statements, updates: !values.is_empty() })
+    }
+
+    /// Whether a new column cannot be NULL for a while: it identifies the rows, or another default is computed from it.
+    fn is_needed_at_once(&self, new: &Column) -> bool {
+        let reads_it = |other: &Column| match &other.default {
+            ColumnDefault::Expression { columns, .. } => {
+                columns.iter().any(|name| name.eq_ignore_ascii_case(&new.name))
+            }
+            _ => false,
+        };
+        self.after.primary_key().is_some_and(|key| key.has_column(new.id)) || self.after.columns.iter().any(reads_it)
     }
 
     /// The column's definition with DEFAULT NULL, and without NOT NULL.
@@ -275,4 +315,12 @@ impl Maker<'_> {
         }
         places
     }
+}
+
+/// Assignments that keep the columns which an UPDATE of `set` would give the time. ALTER TABLE does not touch them, and neither
+/// may what runs in its place.
+fn untouched(table: &Table, set: &[&Column]) -> Vec<String> {
+    let touched =
+        table.columns.iter().filter(|column| column.on_update_now && set.iter().all(|one| one.id != column.id));
+    touched.map(|column| format!("{0} = {0}", quote_name(&column.name))).collect()
 }

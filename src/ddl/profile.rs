@@ -48,6 +48,10 @@ pub struct ServerProfile {
     pub slave_type_conversions: String,
     /// `binlog_row_image` is FULL, the default.
     pub full_row_image: bool,
+    /// `time_zone`, upper case.
+    pub time_zone: String,
+    /// `system_time_zone`, upper case; empty where it is not known.
+    pub system_time_zone: String,
 }
 
 impl ServerProfile {
@@ -68,6 +72,8 @@ impl ServerProfile {
             keeps_history: false,
             slave_type_conversions: String::new(),
             full_row_image: true,
+            time_zone: "SYSTEM".to_owned(),
+            system_time_zone: String::new(),
         }
     }
 
@@ -109,9 +115,23 @@ impl ServerProfile {
             "innodb_default_row_format" => self.settings.row_format = value,
             "default_storage_engine" | "storage_engine" => self.settings.engine = engine_name(&value),
             "explicit_defaults_for_timestamp" => self.settings.explicit_defaults_for_timestamp = on,
+            "time_zone" => self.time_zone = value,
+            "system_time_zone" => self.system_time_zone = value,
             _ => return false,
         }
         true
+    }
+
+    /// Whether a time zone, as SET has it, is sure to be that of the server.
+    pub(crate) fn is_in_zone(&self, zone: &str) -> bool {
+        // Other abbreviations of a host's zone say nothing about the rest of the year.
+        let is_utc = |zone: &str| {
+            matches!(zone, "UTC" | "ETC/UTC" | "+00:00" | "+0:00") || zone == "SYSTEM" && self.system_time_zone == "UTC"
+        };
+        let zone = zone.trim().trim_matches(['\'', '"']).to_ascii_uppercase();
+        matches!(zone.as_str(), "DEFAULT" | "@@GLOBAL.TIME_ZONE")
+            || zone == self.time_zone
+            || is_utc(&zone) && is_utc(&self.time_zone)
     }
 
     /// The profile with the variables of `SET STATEMENT .. FOR`, where there are any.

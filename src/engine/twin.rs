@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::implicit_keys;
 use super::trial::{LIMIT, has_safe_engines, unreplicated};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::ddl::model::Settings;
@@ -212,6 +213,31 @@ impl Twin {
         }
     }
 
+    /// Makes the copy of a table again, so that its foreign keys make these keys, as they did in the real one. Says whether
+    /// that has worked; else the copy keeps keys that the real table would lose.
+    pub(super) async fn make_implicit(
+        &self,
+        session: &mut Session,
+        name: &TableName,
+        keys: &[String],
+    ) -> Result<bool, ClusterError> {
+        let Some(scratch) = self.of(&name.database) else { return Ok(false) };
+        let Ok(plain) = self.shown(session, name).await else { return Ok(false) };
+        let Some(create) = implicit_keys::by_foreign_keys(&plain, keys) else { return Ok(false) };
+        let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
+        session.query(&format!("USE {}", quote_name(scratch))).await?;
+        for create in [&create, &plain] {
+            let replace = self.renamed(create, dialect).replacen("CREATE", "CREATE OR REPLACE", 1);
+            server_only(
+                session.query(&format!("SET STATEMENT sql_mode = '', foreign_key_checks = 0 FOR {replace}")).await,
+            )?;
+            if self.shown(session, name).await.is_ok_and(|copy| copy == plain) {
+                return Ok(*create != plain);
+            }
+        }
+        Ok(false)
+    }
+
     /// Copies a trigger, which never runs here: its name is taken, and it goes with its table.
     pub(super) async fn copy_trigger(
         &self,
@@ -357,9 +383,9 @@ fn partitions(shown: &str) -> usize {
 }
 
 async fn shown(session: &mut Session, database: &str, table: &str) -> Result<String, ClusterError> {
-    // The mode decides on the quotes and on what is printed at all.
+    // The mode decides on the quotes and on what is printed at all, the zone on the defaults of a TIMESTAMP.
     let show = format!(
-        "SET STATEMENT sql_mode = '', sql_quote_show_create = 1 FOR SHOW CREATE TABLE {}.{}",
+        "SET STATEMENT sql_mode = '', sql_quote_show_create = 1, time_zone = DEFAULT FOR SHOW CREATE TABLE {}.{}",
         quote_name(database),
         quote_name(table)
     );

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::alike::ends_alike;
 use super::draft::Apart;
+use super::rejected::WRITES_REJECTED;
 use super::{Draft, Drafter, Drafts, Method, Override, Part, PartOf, Situation, Strategy, build};
 use crate::ddl::Preparation;
 use crate::ddl::model::Catalog;
@@ -28,6 +29,9 @@ impl Drafter<'_> {
         if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
             return Ok(whole);
         }
+        // Whether the application minds the guards is found out later, and said of the parts.
+        let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
+        let situation = &Situation { accepted: &accepted, ..*situation };
         let mut apart = kept.clone();
         apart.extend(cheaper(&whole.statements, situation));
         // Those that are as they were written, whatever that means.
@@ -136,6 +140,7 @@ mod tests {
     fn a_statement_without_a_way_gets_one_in_parts() {
         let key = |column: &str| format!("ALTER TABLE `d`.`t` ADD KEY `galera_schema_guard_1` (`{column}`)");
         let gone = "ALTER TABLE `d`.`t` DROP KEY `galera_schema_guard_1`".to_owned();
+        let unchecked = "SET STATEMENT foreign_key_checks=0 FOR ALTER TABLE `d`.`t`";
         for (clauses, expected) in [
             ("ADD COLUMN n INT", vec!["ALTER TABLE t ADD COLUMN n INT".to_owned()]),
             (
@@ -147,8 +152,8 @@ mod tests {
             (
                 "ADD CONSTRAINT f FOREIGN KEY (u) REFERENCES p (id)",
                 vec![
-                    "ALTER TABLE `d`.`t` ADD KEY `f` (`u`)".to_owned(),
-                    "ALTER TABLE t ADD CONSTRAINT f FOREIGN KEY (u) REFERENCES p (id)".to_owned(),
+                    key("u"),
+                    "ALTER TABLE t DROP KEY `galera_schema_guard_1`, ADD CONSTRAINT f FOREIGN KEY (u) REFERENCES p (id)".to_owned(),
                 ],
             ),
             (
@@ -169,9 +174,12 @@ mod tests {
                 "ADD COLUMN n INT NULL, ADD CONSTRAINT f FOREIGN KEY (n) REFERENCES p (id)",
                 vec![
                     "ALTER TABLE `d`.`t` ADD COLUMN n INT NULL".to_owned(),
-                    "ALTER TABLE `d`.`t` ADD KEY `f` (`n`)".to_owned(),
-                    "SET STATEMENT foreign_key_checks=0 FOR ALTER TABLE `d`.`t` ADD CONSTRAINT f FOREIGN KEY (n) REFERENCES p (id)"
-                        .to_owned(),
+                    key("n"),
+                    format!("{unchecked} ADD CONSTRAINT `galera_schema_guard_1` FOREIGN KEY (`n`) REFERENCES `p` (`id`)"),
+                    format!(
+                        "{unchecked} DROP FOREIGN KEY `galera_schema_guard_1`, DROP KEY `galera_schema_guard_1`, ADD CONSTRAINT f \
+                         FOREIGN KEY (n) REFERENCES p (id)"
+                    ),
                 ],
             ),
             // Nothing helps, and it is reported as it was written.

@@ -1,7 +1,9 @@
 //! TOI, RSU, or neither: the decision, with every reason kept.
 
+use super::rejected::{self, WRITES_REJECTED};
+use super::time_zone::OWN_TIME_ZONE;
 use super::{Estimate, Method, Override, Policy, Strategy, TableCopy};
-use crate::ddl::{Compatibility, Condition, Reason, Verdict};
+use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
 
 /// Where a roll could happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,12 +21,18 @@ pub struct Question<'a> {
     pub metadata_only: bool,
     /// Why the nodes would not do the same with it in TOI.
     pub stays_here: Option<&'a Reason>,
+    /// What of it depends on the time zone.
+    pub zone_use: Option<&'a ZoneUse>,
     /// Seconds that the shortest statement costs in TOI, whatever it does.
     pub shortest: f64,
     /// Whether old and new schema can live side by side.
     pub rsu: &'a Compatibility,
     /// The codes of its conditions that no trigger can keep.
     pub promises: &'a [String],
+    /// The valid statements that its guards reject.
+    pub rejections: &'a [Rejection],
+    /// Seconds that a roll of it takes.
+    pub roll_seconds: Option<f64>,
     /// Why no trigger can be made on the table.
     pub unguardable: Option<&'a Reason>,
     /// What the rows of today have against it.
@@ -86,6 +94,15 @@ const SHORT: f64 = 1.5;
 
 /// Decides on one schema change.
 pub fn decide(question: &Question) -> Decision {
+    // Both copies define the new table or column in TOI.
+    let own_zone = question.stays_here.filter(|reason| reason.code == OWN_TIME_ZONE);
+    let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
+    let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
+    let question = &Question {
+        new_column: question.new_column && declined.is_none(),
+        copy: question.copy.map(|copy| declined.as_ref().unwrap_or(copy)),
+        ..*question
+    };
     let toi = toi_verdict(question);
     let rsu = rsu_verdict(question);
     match question.wanted {
@@ -124,7 +141,7 @@ impl Suitability {
 }
 
 fn toi_verdict(question: &Question) -> Suitability {
-    if let Some(reason) = question.stays_here {
+    if let Some(reason) = question.stays_here.filter(|reason| reason.code != ROWS_DIFFER_IN_ROLL) {
         // No code accepts this away: nodes that differ are what all of this is to prevent.
         return Suitability::no(reason.clone());
     }
@@ -175,6 +192,10 @@ fn rsu_verdict(question: &Question) -> Suitability {
         // Nor this: the roll would stop after its first node.
         return Suitability::no(misfits.clone());
     }
+    let differs = |reason: &&Reason| [ROWS_DIFFER, ROWS_DIFFER_IN_ROLL].contains(&reason.code.as_str());
+    if let Some(reason) = question.stays_here.filter(differs).filter(|_| question.rsu.verdict != Verdict::Unsafe) {
+        return Suitability::no(reason.clone());
+    }
     match question.rsu.verdict {
         Verdict::Safe => Suitability::yes(Reason::new(
             "roll-safe",
@@ -212,8 +233,22 @@ fn conditional(question: &Question) -> Suitability {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
         return Suitability::yes(Reason::new("roll-conditions-accepted", text)).under(conditions);
     }
-    let text = "The old and the new schema are compatible while triggers refuse values that fit only one of them. So \
-                RSU changes one node after the other, out of rotation, while the others serve.";
+    let accepts = |code: &str| question.accepted.iter().any(|accepted| accepted == code);
+    let unasked =
+        |one: &&Rejection| one.is_expected() && !accepts(WRITES_REJECTED) && !one.promise.is_some_and(accepts);
+    if question.rejections.iter().any(|one| unasked(&one)) {
+        let text = rejected::in_words(question.rejections.iter().filter(unasked), question.roll_seconds);
+        let reason = Reason::new(WRITES_REJECTED, format!("RSU would make valid statements fail. {text}"));
+        let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
+        return Suitability::no(reason).under(conditions.into_iter().chain([condition]).collect());
+    }
+    let mut text =
+        "The old and the new schema are compatible while triggers refuse values that fit only one of them. So \
+                    RSU changes one node after the other, out of rotation, while the others serve."
+            .to_owned();
+    if !question.rejections.is_empty() {
+        text = format!("{text} {}", rejected::in_words(question.rejections.iter(), question.roll_seconds));
+    }
     Suitability { guarded: true, ..Suitability::yes(Reason::new("roll-guarded", text)).under(conditions) }
 }
 
@@ -285,7 +320,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
                     again: its pt-online-schema-change copies the table in chunks without a long stall.";
         alternatives.push(Reason::new(INSTALL_COPY_TOOL, text));
     }
-    if question.rsu.verdict == Verdict::Conditional && rsu.reason.code == "roll-conditions-open" {
+    if [WRITES_REJECTED, "roll-conditions-open"].contains(&rsu.reason.code.as_str()) {
         let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
         alternatives.push(Reason::new(
             "accept-conditions",
@@ -386,6 +421,7 @@ mod tests {
         kept: &'static [&'static str],
         unguardable: Option<Reason>,
         forbid: Vec<Strategy>,
+        rejections: Vec<Rejection>,
     }
 
     impl Default for Case {
@@ -402,6 +438,7 @@ mod tests {
                 kept: &[],
                 unguardable: None,
                 forbid: Vec::new(),
+                rejections: Vec::new(),
             }
         }
     }
@@ -414,6 +451,9 @@ mod tests {
         let decision = decide(&Question {
             metadata_only: case.metadata_only,
             stays_here: None,
+            zone_use: None,
+            rejections: &case.rejections,
+            roll_seconds: Some(30.0),
             shortest: 0.02,
             rsu: &case.rsu,
             promises: &promises,
@@ -504,6 +544,25 @@ mod tests {
         check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         let forbid = vec![Strategy::Guards];
         check(Case { rsu: rsu(), kept: both, forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+    }
+
+    #[test]
+    fn guards_that_reject_what_the_application_sends_need_consent() {
+        use crate::ddl::Writes;
+        let case = |writes, seen: Option<&[&str]>, accepted| {
+            let seen = seen.map(|seen| seen.iter().map(|query| (*query).to_owned()).collect());
+            let rejections = vec![Rejection { parent: None, writes, text: String::new(), promise: None, seen }];
+            let rsu = compatibility(Verdict::Conditional, &["no-duplicates"]);
+            Case { rsu, kept: &["no-duplicates"], rejections, accepted, ..Case::default() }
+        };
+        check(case(Writes::Replacing, None, &[]), Method::Rsu, "roll-guarded");
+        check(case(Writes::Deleting, Some(&[]), &[]), Method::Rsu, "roll-guarded");
+        for (writes, seen) in
+            [(Writes::Replacing, Some(&["REPLACE"][..])), (Writes::Deleting, None), (Writes::Any, Some(&[]))]
+        {
+            assert_eq!(check(case(writes.clone(), seen, &[]), Method::Refuse, WRITES_REJECTED), [WRITES_REJECTED]);
+            check(case(writes, seen, &[WRITES_REJECTED]), Method::Rsu, "roll-guarded");
+        }
     }
 
     #[test]

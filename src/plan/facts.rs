@@ -397,6 +397,9 @@ pub struct TableFacts {
     /// Whether InnoDB's dictionary holds a column FTS_DOC_ID, which a FULLTEXT key brings and leaves behind when it is
     /// dropped; `None` when the dictionary could not be read.
     pub doc_id: Option<bool>,
+    /// The keys that the server has made for foreign keys, as far as a migration may replace them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub implicit_keys: Vec<String>,
 }
 
 impl TableFacts {

@@ -2,8 +2,8 @@
 //!
 //! The event is a query event: it carries `sql_mode`, the checks of foreign keys, unique keys and constraints, character sets
 //! and names of months (`log_event.h`, flags2 and status variables). The settings here it does not: on 10.11.19 each of them made
-//! the sender's table another one than that of the others, which logged an ignored error, or nothing. A query event carries the
-//! time zone only once the statement has used it, and in TOI it is sent before that.
+//! the sender's table another one than that of the others, which logged an ignored error, or nothing. `SET STATEMENT` carries them,
+//! and ends with its statement on every node. The time zone is the exception: `time_zone.rs`.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +15,7 @@ use crate::sql::ServerVersion;
 /// text that is sent, except that `old_mode` then comes too late for names of character sets (seen on 10.11.19).
 const STAYS: &[(&str, &str)] = &[
     ("alter_algorithm", "Write ALGORITHM= into the statement instead."),
+    ("block_encryption_mode", IN_ITS_OWN),
     ("default_storage_engine", "Write ENGINE= into the statement instead."),
     ("default_week_format", IN_ITS_OWN),
     ("div_precision_increment", IN_ITS_OWN),
@@ -24,7 +25,7 @@ const STAYS: &[(&str, &str)] = &[
     ("old_mode", "Write out what it stands for instead, such as CHARACTER SET utf8mb3."),
     ("storage_engine", "Write ENGINE= into the statement instead."),
     ("system_versioning_alter_history", IN_ITS_OWN),
-    ("time_zone", IN_ITS_OWN),
+    ("time_zone", ""),
 ];
 
 /// Advice about settings that the plan writes before a statement that has no SET STATEMENT.
@@ -75,26 +76,29 @@ impl Local {
         }
     }
 
+    /// The time zone in force, as it was written, where it may be another one than that of the servers.
+    pub(super) fn time_zone(&self) -> Option<&str> {
+        self.set.get("time_zone").map(String::as_str)
+    }
+
     /// What has to stand before a statement so that all nodes run it with the settings in force: `SET STATEMENT .. FOR `, or
     /// nothing.
-    pub(super) fn carried(&self, statement: &Statement, text: &str) -> String {
+    pub(super) fn carried(&self, statement: &Statement) -> String {
         if !statement.set_statement.is_empty() {
             return String::new();
         }
-        let sent =
-            self.set.iter().filter(|(name, value)| matters(name, statement, text) && is_sent(name, value, statement));
+        let sent = self.set.iter().filter(|(name, value)| matters(name, statement) && is_sent(name, value, statement));
         let sent: Vec<String> = sent.map(|(name, value)| format!("{name} = {value}")).collect();
         if sent.is_empty() { String::new() } else { format!("SET STATEMENT {} FOR ", sent.join(", ")) }
     }
 
     /// Why a statement would do something else on the node that it is sent to than on the others; `None` when it would not.
-    pub(super) fn against(&self, statement: &Statement, text: &str) -> Option<Reason> {
+    pub(super) fn against(&self, statement: &Statement) -> Option<Reason> {
         let own = |name: &str, value: &str| {
             let written = statement.set_statement.iter().any(|assignment| assignment.name == name);
             written || (statement.set_statement.is_empty() && is_sent(name, value, statement))
         };
-        let (name, value) =
-            self.set.iter().find(|(name, value)| matters(name, statement, text) && !own(name, value))?;
+        let (name, value) = self.set.iter().find(|(name, value)| matters(name, statement) && !own(name, value))?;
         let instead = STAYS.iter().find(|(known, _)| known == name).map_or("", |(_, instead)| *instead);
         let text = format!(
             "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
@@ -120,6 +124,7 @@ fn same(name: &str, value: &str, global: &ServerProfile) -> bool {
     let mut probe = global.clone();
     match name {
         "default_storage_engine" | "storage_engine" => global.settings.engine.eq_ignore_ascii_case(value),
+        "time_zone" => global.is_in_zone(value),
         // Nothing goes by it since 11.5 (MDEV-33655).
         "alter_algorithm" | "old_alter_table" if global.version >= ServerVersion::new(11, 5, 0) => true,
         _ => probe.set(name, value) && probe == *global,
@@ -127,13 +132,9 @@ fn same(name: &str, value: &str, global: &ServerProfile) -> bool {
 }
 
 /// Whether a setting decides anything in a statement.
-fn matters(name: &str, statement: &Statement, text: &str) -> bool {
+fn matters(name: &str, statement: &Statement) -> bool {
     use Kind as K;
     let alters = matches!(statement.kind, K::AlterTable | K::CreateIndex | K::DropIndex);
-    let computes = || {
-        let text = text.to_ascii_lowercase();
-        alters && text.contains(" as ") || matches!(statement.kind, K::CreateTable) && text.contains("select")
-    };
     match name {
         "default_storage_engine" | "storage_engine" => match &statement.body {
             Body::CreateTable(create) => {
@@ -154,13 +155,13 @@ fn matters(name: &str, statement: &Statement, text: &str) -> bool {
         "innodb_strict_mode" => {
             alters || matches!(statement.kind, K::CreateTable | K::TruncateTable | K::OptimizeTable)
         }
-        "default_week_format" | "div_precision_increment" | "group_concat_max_len" => computes(),
-        // Values of one type for times become values of another, and events have a time zone of their own.
-        "time_zone" => {
-            let text = text.to_ascii_lowercase();
-            (alters || matches!(statement.kind, K::CreateTable | K::CreateEvent | K::AlterEvent))
-                && ["time", "date"].iter().any(|word| text.contains(word))
+        // Defaults and stored columns are computed for the rows that are there, also those that the statement does not name.
+        "block_encryption_mode" | "default_week_format" | "div_precision_increment" | "group_concat_max_len" => {
+            alters
+                || statement.kind == K::OptimizeTable
+                || matches!(&statement.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))))
         }
+        "time_zone" => false,
         // It reaches into whatever a statement defines.
         _ => true,
     }
@@ -193,14 +194,11 @@ mod tests {
         );
         assert_eq!(sent("SET innodb_strict_mode = OFF; DROP TABLE t"), "DROP TABLE t");
         assert_eq!(
-            sent("SET time_zone = '+03:00'; ALTER TABLE t MODIFY at DATETIME"),
-            "SET STATEMENT time_zone = '+03:00' FOR ALTER TABLE t MODIFY at DATETIME"
+            sent("SET default_week_format = 3; ALTER TABLE t ADD w INT DEFAULT (WEEK(d))"),
+            "SET STATEMENT default_week_format = 3 FOR ALTER TABLE t ADD w INT DEFAULT (WEEK(d))"
         );
-        assert_eq!(sent("SET time_zone = '+03:00'; ALTER TABLE t ADD a INT"), "ALTER TABLE t ADD a INT");
         let create = "CREATE TABLE t (at DATETIME)";
-        let dump = "SET @OLD_TIME_ZONE=@@TIME_ZONE; SET TIME_ZONE='+00:00';";
-        assert_eq!(sent(&format!("{dump} SET TIME_ZONE=@OLD_TIME_ZONE; {create}")), create);
-        assert!(sent(&format!("{dump} {create}")).starts_with("SET STATEMENT time_zone = '+00:00' FOR "));
+        assert_eq!(sent(&format!("SET @OLD_TIME_ZONE=@@TIME_ZONE; SET TIME_ZONE='+00:00'; {create}")), create);
     }
 
     #[test]
@@ -226,6 +224,10 @@ mod tests {
             ("SET system_versioning_alter_history = ERROR; ALTER TABLE t ADD a INT", false),
             ("SET old_mode = 'UTF8_IS_UTF8MB3'; CREATE VIEW v AS SELECT 1", true),
             ("SET foreign_key_checks = 0, sql_mode = ''; ALTER TABLE t ADD a INT", false),
+            (
+                "SET @z = @@time_zone; SET time_zone = '+03:00'; SET time_zone = @z; ALTER TABLE t MODIFY at DATETIME",
+                false,
+            ),
             ("SET time_zone = @zone; ALTER TABLE t MODIFY at DATETIME", true),
             ("SET @z = '+03:00'; SET time_zone = @z; ALTER TABLE t MODIFY at DATETIME", true),
             (

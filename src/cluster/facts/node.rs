@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use super::activity;
 use super::unseen;
 use crate::cluster::{ClusterError, Rows, Session};
-use crate::plan::Grant;
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
+use crate::plan::{Grant, UTC_OFFSETS};
 
 /// What SHOW GLOBAL VARIABLES is kept of, beside everything that begins with `wsrep_` or `innodb_`: settings that change
 /// which algorithm a statement takes, what comes out of it, or whether it is safe (measured on 10.11.19), and where the
@@ -28,6 +28,8 @@ const GLOBALS: &[&str] = &[
     "collation_server",
     "datadir",
     "default_storage_engine",
+    "default_week_format",
+    "div_precision_increment",
     "event_scheduler",
     "explicit_defaults_for_timestamp",
     "foreign_key_checks",
@@ -53,11 +55,13 @@ const GLOBALS: &[&str] = &[
     "sql_mode",
     "sql_require_primary_key",
     "super_read_only",
+    "system_time_zone",
     "system_versioning_alter_history",
     "time_zone",
     "tmpdir",
     "tx_isolation",
     "unique_checks",
+    UTC_OFFSETS,
     "version_comment",
     "version_ssl_library",
 ];
@@ -72,6 +76,11 @@ const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";
 
+/// How far the server's time zone is from UTC, in winter and in summer.
+const OFFSETS: &str = "SELECT CONCAT('UTC ', \
+    TIME_FORMAT(TIMEDIFF(CONVERT_TZ('2025-01-15 00:00:00', '+00:00', @@GLOBAL.time_zone), '2025-01-15 00:00:00'), '%H:%i'), '/', \
+    TIME_FORMAT(TIMEDIFF(CONVERT_TZ('2025-07-15 00:00:00', '+00:00', @@GLOBAL.time_zone), '2025-07-15 00:00:00'), '%H:%i'))";
+
 /// Status and settings, in one round trip. Does not check activity, the disk or the account's privileges.
 pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterError> {
     let (status, variables) = status_and_settings(session).await?;
@@ -79,8 +88,11 @@ pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterEr
 }
 
 async fn status_and_settings(session: &mut Session) -> Result<(Variables, Variables), ClusterError> {
-    let [status, variables] = session.query_sets(&format!("{STATUS}; SHOW GLOBAL VARIABLES")).await?;
-    Ok((Variables::new(session.node(), &status)?, Variables::new(session.node(), &variables)?))
+    let [status, variables, offsets] =
+        session.query_sets(&format!("{STATUS}; SHOW GLOBAL VARIABLES; {OFFSETS}")).await?;
+    let mut variables = Variables::new(session.node(), &variables)?;
+    variables.values.extend(offsets.scalar::<String>()?.map(|offsets| (UTC_OFFSETS.to_owned(), offsets)));
+    Ok((Variables::new(session.node(), &status)?, variables))
 }
 
 /// What status and settings say; everything else is unseen.

@@ -1,12 +1,12 @@
 //! One column before and after: what both sides make of its values.
 
 use super::column_types::{self, Limit, Values};
-use super::guard;
 use super::sides::{Sides, UNTIL};
+use super::{guard, keys};
 use crate::ddl::Flow;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
-use crate::ddl::ast::GeneratedKind;
-use crate::ddl::model::Column;
+use crate::ddl::ast::{BaseType, GeneratedKind};
+use crate::ddl::model::{Column, ColumnType, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::sql::ServerVersion;
 use crate::sql::quote_name as quote;
@@ -150,6 +150,40 @@ fn generated(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProf
             format!("`{}` is written by the application on one side and computed on the other.", new.name),
         ),
     }
+}
+
+/// Generated columns that are kept, and whose expression stays. Each node computes them anew when it changes, and takes them
+/// from row events afterwards: a row written in between holds the old result on some nodes and the new one on others.
+pub(super) fn recomputed(sides: &mut Sides, before: &Table, after: &Table) {
+    let is_unique = |column: &Column| after.keys.iter().any(|key| key.kind.is_unique() && key.has_column(column.id));
+    let kept = after.columns.iter().filter(|new| new.generated.is_some() && (!new.is_virtual() || is_unique(new)));
+    for column in kept.filter(|new| before.column_by_id(new.id).is_some()) {
+        let text = |column: &Column| column.generated.as_ref().map(|by| crate::ddl::classify::plain_text(&by.text));
+        let changes = |new: &&Column| {
+            before
+                .column_by_id(new.id)
+                .is_some_and(|old| !reads_alike(old, new) || new.id != column.id && text(old) != text(new))
+        };
+        if let Some(input) = after.inputs_of(column).into_iter().chain([column]).find(changes) {
+            let text = format!(
+                "`{}` is computed and kept, and may get another value when `{}` changes.",
+                column.name, input.name
+            );
+            sides.never(Differs, Differs, "computed-by-each-node", text);
+        }
+    }
+}
+
+/// Whether a value that both types hold is the same to every expression.
+fn reads_alike(old: &Column, new: &Column) -> bool {
+    let (a, b) = (&old.data_type, &new.data_type);
+    let plain = |of: &ColumnType| of.base.is_integer() && !of.zerofill;
+    let varying = |of: &ColumnType| of.base == BaseType::VarChar || of.base.is_text();
+    let listed =
+        a.base == b.base && matches!(a.base, BaseType::Enum | BaseType::Set) && b.members.starts_with(&a.members);
+    a == b
+        || plain(a) && plain(b) && a.unsigned == b.unsigned
+        || (varying(a) && varying(b) || listed) && keys::same_collation(old, new)
 }
 
 fn unused(sides: &mut Sides, new: &Column) {

@@ -10,7 +10,7 @@ use super::refusal::refusal;
 use super::render::{qualified, type_of};
 
 use super::witness::{self, KeyGuard, ParentGuard, is_written};
-use crate::ddl::ast::{BaseType, KeyType, Operation, ReferentialAction, Statement};
+use crate::ddl::ast::{BaseType, Body, KeyType, Operation, ReferentialAction, Statement};
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::sql::quote_name as quote;
 use crate::sql::{Dialect, TokenKind, tokens, unquote};
@@ -75,6 +75,8 @@ pub enum Fault {
     Length(String),
     /// The column's character set lacks a character.
     Character(String),
+    /// The character has other bytes in the other character set.
+    NotAscii(String),
     /// The column has no such member.
     Member(String),
     /// The check of that name does not hold.
@@ -88,7 +90,9 @@ impl Fault {
             Self::Null(column) => ("23000", 1048, format!("Column '{column}' cannot be null")),
             Self::Range(column) => ("22003", 1264, format!("Out of range value for column '{column}'")),
             Self::Length(column) => ("22001", 1406, format!("Data too long for column '{column}'")),
-            Self::Character(column) => ("22007", 1366, format!("Incorrect string value for column '{column}'")),
+            Self::Character(column) | Self::NotAscii(column) => {
+                ("22007", 1366, format!("Incorrect string value for column '{column}'"))
+            }
             // The server's own SQLSTATE for 1265 is that of a warning, which refuses nothing.
             Self::Member(column) => ("22007", 1265, format!("Data truncated for column '{column}'")),
             Self::Check(name) => ("23000", 4025, format!("CONSTRAINT `{name}` failed")),
@@ -119,10 +123,11 @@ impl Guard {
             Self::Refuse { when, fault, late } => {
                 let (state, code, words) = fault.words();
                 let sql = format!("IF {when} THEN {} END IF;", refusal(state, code, &words));
-                let mut pieces = vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql.clone())];
+                // AFTER triggers see only rows that were written, as they were written: none that IGNORE or an upsert skips.
+                let mut pieces = vec![own("AFTER INSERT", sql.clone()), own("AFTER UPDATE", sql.clone())];
                 // A number that the client gives is refused before the table's counter follows it.
                 if *late {
-                    pieces.push(own("AFTER INSERT", sql));
+                    pieces.extend([own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]);
                 }
                 pieces
             }
@@ -145,10 +150,11 @@ impl Guard {
             }
             Self::Key(key) => {
                 let moments = ["AFTER INSERT", "AFTER UPDATE", "AFTER DELETE"];
-                moments.into_iter().zip(key.after(table)).map(|(moment, sql)| own(moment, sql)).collect()
+                let before = ["BEFORE INSERT", "BEFORE UPDATE"].into_iter().zip(key.before(table));
+                before.chain(moments.into_iter().zip(key.after(table))).map(|(moment, sql)| own(moment, sql)).collect()
             }
             Self::Parent(key) => {
-                let moments = ["BEFORE INSERT", "BEFORE UPDATE", "BEFORE DELETE"];
+                let moments = ["AFTER INSERT", "AFTER UPDATE", "BEFORE DELETE"];
                 let ours = moments.into_iter().zip(key.child(table)).map(|(moment, sql)| own(moment, sql));
                 let theirs = ["BEFORE UPDATE", "BEFORE DELETE"].into_iter().zip(key.parent());
                 let theirs =
@@ -211,7 +217,7 @@ pub(crate) fn preparation(statement: &Statement, text: &str, applied: &Applied) 
             first.push(format!("RENAME COLUMN {} TO {name}", quote(&old.value)));
         }
     }
-    let mut last = Vec::new();
+    let (mut last, mut with_it) = (Vec::new(), Vec::new());
     for key in after.keys.iter().filter(|key| !before.keys.iter().any(|old| old.id == key.id)) {
         let columns: Option<Vec<String>> = key
             .parts
@@ -219,22 +225,22 @@ pub(crate) fn preparation(statement: &Statement, text: &str, applied: &Applied) 
             .map(|part| Some(quote(&before.column_by_id(part.column).filter(|_| part.prefix.is_none())?.name)))
             .collect();
         let Some(columns) = columns.filter(|_| !key.long_hash && !witness::is_indexed(before, key)) else { continue };
-        let name = match key.kind {
-            KeyType::Unique => {
-                let name = quote(&format!("galera_schema_guard_{}", last.len() + 1));
-                last.push(format!("DROP KEY {name}"));
-                name
-            }
-            // The server would make this one itself.
-            KeyType::Index if key.generated_for_fk => quote(&key.name),
+        let name = quote(&format!("galera_schema_guard_{}", last.len() + with_it.len() + 1));
+        match key.kind {
+            KeyType::Unique => last.push(format!("DROP KEY {name}")),
+            // It goes as the foreign key comes, so that the server makes its own key: only that one gives way to a later key.
+            KeyType::Index if key.generated_for_fk => with_it.push(format!("DROP KEY {name}, ")),
             _ => continue,
-        };
+        }
         first.push(format!("ADD KEY {name} ({})", columns.join(", ")));
+    }
+    if let Body::AlterTable(alter) = &statement.body {
+        then.insert_str(alter.clauses.first()?.span.start as usize, &with_it.concat());
     }
     let table = qualified(before.database.as_deref(), &before.name);
     let statement =
         |clauses: Vec<String>| (!clauses.is_empty()).then(|| format!("ALTER TABLE {table} {}", clauses.join(", ")));
-    Some(Preparation { first: statement(first)?, then, last: statement(last) })
+    Some(Preparation { first: statement(first)?, then, last: statement(last).into_iter().collect() })
 }
 
 /// What keeps a column to values that both types hold. `None` where no trigger can.
@@ -258,7 +264,7 @@ pub(super) fn limit(limit: Limit, old: &Column, new: &Column) -> Option<Vec<Guar
         Limit::New => narrower(b, a, &name, &value),
         Limit::Sign => beyond(Fault::Range(name)),
         Limit::OldMembers | Limit::NewMembers => beyond(Fault::Member(name)),
-        Limit::Ascii => beyond(Fault::Character(name)),
+        Limit::Ascii => beyond(Fault::NotAscii(name)),
     }
 }
 

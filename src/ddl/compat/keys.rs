@@ -69,7 +69,7 @@ fn same_letters(key: &Key, before: &Table, after: &Table) -> bool {
 }
 
 /// Whether two columns compare letters alike; utf8mb3's collations have twins in utf8mb4.
-fn same_collation(old: &Column, new: &Column) -> bool {
+pub(super) fn same_collation(old: &Column, new: &Column) -> bool {
     let extended = |from: Option<&str>, to: Option<&str>| match (from, to) {
         (Some(from), Some(to)) => {
             from.strip_prefix("utf8mb3_").is_some_and(|rest| to.strip_prefix("utf8mb4_") == Some(rest))

@@ -13,6 +13,7 @@ mod keys;
 mod preparation;
 mod references;
 mod refusal;
+mod rejection;
 pub(super) mod render;
 mod repair;
 mod sides;
@@ -25,6 +26,8 @@ pub use back::{WayBack, way_back};
 pub(crate) use guard::preparation;
 pub use guard::{Fault, Guard, Piece};
 pub use preparation::Preparation;
+pub(crate) use rejection::rejections;
+pub use rejection::{Rejection, Writes};
 pub use repair::repair_table;
 pub use witness::{KeyGuard, ParentGuard};
 
@@ -51,6 +54,8 @@ pub struct Rolling {
     pub misfits: Option<String>,
     /// What keeps conditions without anybody's promise.
     pub guards: Vec<Guard>,
+    /// The valid statements that these guards reject.
+    pub rejections: Vec<Rejection>,
     /// The codes of the conditions that only the application can keep.
     pub promises: Vec<String>,
 }
@@ -103,6 +108,7 @@ pub fn rolling(statement: &Statement, text: &str, applied: &Applied, profile: &S
         why: sides.why,
         window,
         misfits,
+        rejections: rejections(&sides.guards),
         guards: sides.guards,
         promises: sides.promises.into_iter().collect(),
     }

@@ -7,6 +7,6 @@ pub struct Preparation {
     pub first: String,
     /// The statement itself, as it is to be sent then.
     pub then: String,
-    /// The statement after it, where something is to go again.
-    pub last: Option<String>,
+    /// The statements after it, where something is to go again.
+    pub last: Vec<String>,
 }

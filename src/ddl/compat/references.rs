@@ -1,13 +1,16 @@
 //! Foreign keys on columns that come with them: no row can lack its parent, so there is nothing to check.
 
 use super::preparation::Preparation;
-use super::render::qualified;
+use super::render::{foreign_key, qualified};
 use crate::ddl::ast::{Body, Operation, Statement};
-use crate::ddl::model::{Applied, ColumnDefault};
+use crate::ddl::model::{Applied, ColumnDefault, ColumnId, ForeignKey};
 use crate::sql::quote_name as quote;
 
 /// The columns, then the key, then the foreign key without a check of the rows. Checked in one statement with its column, it copies
 /// the table. `None` where a row could hold a value by then.
+///
+/// Key and foreign key are stand-ins at first, so that the foreign key comes to all nodes at once. The written one then takes their
+/// place, which can roll without guards, and makes its own key: only that one gives way to a later key.
 pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Option<Preparation> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
@@ -40,17 +43,24 @@ pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Opt
     }
     let table = qualified(before.database.as_deref(), &before.name);
     let made = after.keys.iter().filter(|key| key.generated_for_fk && !before.keys.iter().any(|old| old.id == key.id));
-    let made: Option<Vec<String>> = made
-        .map(|key| {
-            let columns: Option<Vec<String>> =
-                key.parts.iter().map(|part| Some(quote(&after.column_by_id(part.column)?.name))).collect();
-            Some(format!("ADD KEY {} ({})", quote(&key.name), columns?.join(", ")))
-        })
-        .collect();
-    let made = made.filter(|made| !made.is_empty())?;
+    let (mut add_keys, mut add_foreign, mut drop) = (Vec::new(), Vec::new(), Vec::new());
+    for (number, key) in made.enumerate() {
+        let name = format!("galera_schema_guard_{}", number + 1);
+        let ids: Vec<ColumnId> = key.parts.iter().map(|part| part.column).collect();
+        let columns: Vec<String> =
+            ids.iter().map(|id| Some(quote(&after.column_by_id(*id)?.name))).collect::<Option<_>>()?;
+        let foreign = after.foreign_keys.iter().find(|foreign| foreign.columns == ids)?;
+        add_keys.push(format!("ADD KEY {} ({})", quote(&name), columns.join(", ")));
+        drop.push(format!("DROP FOREIGN KEY {0}, DROP KEY {0}", quote(&name)));
+        add_foreign.push(format!("ADD {}", foreign_key(after, &ForeignKey { name, ..foreign.clone() })));
+    }
+    if drop.is_empty() {
+        return None;
+    }
+    let unchecked = |clauses: String| format!("SET STATEMENT foreign_key_checks=0 FOR ALTER TABLE {table} {clauses}");
     Some(Preparation {
         first: format!("ALTER TABLE {table} {}", others.join(", ")),
-        then: format!("ALTER TABLE {table} {}", made.join(", ")),
-        last: Some(format!("SET STATEMENT foreign_key_checks=0 FOR ALTER TABLE {table} {}", keys.join(", "))),
+        then: format!("ALTER TABLE {table} {}", add_keys.join(", ")),
+        last: vec![unchecked(add_foreign.join(", ")), unchecked(format!("{}, {}", drop.join(", "), keys.join(", ")))],
     })
 }

@@ -34,6 +34,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
         sides.never(Differs, Differs, "not-innodb", "Only InnoDB's rows are replicated.");
     }
     in_order(sides, before, after, profile);
+    columns::recomputed(sides, before, after);
     keys::compare(sides, before, after);
     keys::compare_foreign(sides, before, after);
     checks(sides, before, after, profile);

@@ -2,9 +2,19 @@
 //! certification, and one of them fails.
 
 use super::refusal::refusal;
+use super::rejection::{Rejection, Writes};
 use super::render::{qualified, type_of};
+use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::{Column, ColumnId, ForeignKey, Key, KeyPart, Table};
-use crate::sql::quote_name as quote;
+use crate::sql::{quote_name as quote, quote_text};
+
+/// Declares a variable with the text of the statement that runs the trigger: nothing else shows a trigger IGNORE or ON DUPLICATE
+/// KEY. Only a statement that would be rejected gets here, and where the text is missing or unclear, it still is.
+const CLIENT_TEXT: &str = "DECLARE `guard text` LONGTEXT CHARACTER SET latin1 DEFAULT (SELECT CONVERT(info_binary USING latin1) \
+                           FROM information_schema.processlist WHERE id = CONNECTION_ID());";
+
+/// What may stand before the first word of a statement.
+const COMMENTS: &str = "(?is)^([[:space:]]|/[*].*?[*]/|(-- |#).*?(?m:$))*+";
 
 /// A column of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,9 +30,20 @@ pub struct KeyGuard {
     /// The key's name.
     key: String,
     parts: Vec<GuardedColumn>,
-    /// A second row of the same key is refused: the table, and the columns that identify rows. `None` where every node does
-    /// so by itself, and writers only have to notice each other.
-    once: Option<(String, Vec<String>)>,
+    /// A second row of the same key is refused. `None` where every node does so by itself, and writers only have to notice
+    /// each other.
+    once: Option<Once>,
+}
+
+/// The table in which a key is kept unique.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Once {
+    /// Its name, quoted.
+    table: String,
+    /// The columns that identify rows.
+    identity: Vec<String>,
+    /// The columns of each unique key that all nodes have. `None` where a trigger cannot look rows up by one of them.
+    unique: Option<Vec<Vec<String>>>,
 }
 
 /// A foreign key that not every node has.
@@ -31,11 +52,19 @@ pub struct ParentGuard {
     parts: Vec<GuardedColumn>,
     /// The table with the foreign key.
     child: String,
+    /// Its name alone.
+    child_name: String,
     /// The parent's database, where it is another one, and its name.
     pub(crate) parent: (Option<String>, String),
     /// The same, quoted.
     quoted: String,
     parent_columns: Vec<String>,
+    on_delete: ReferentialAction,
+    on_update: ReferentialAction,
+    /// The child's columns with ON UPDATE CURRENT_TIMESTAMP. A foreign key does not touch them.
+    stamped: Vec<String>,
+    /// The parent's trigger may delete and update rows of the child, as the foreign key would.
+    pub(crate) may_cascade: bool,
 }
 
 /// Rows that foreign keys change do not pass through triggers.
@@ -75,11 +104,16 @@ pub(super) fn once(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard>
         (old.data_type == new.data_type).then_some(())
     };
     key.parts.iter().map(alike).collect::<Option<Vec<()>>>()?;
-    let rows = before.clustered_key()?;
-    let named = |part: &KeyPart| Some(quote(&before.column_by_id(part.column)?.name));
-    let rows: Option<Vec<String>> = rows.parts.iter().map(named).collect();
-    let table = qualified(before.database.as_deref(), &before.name);
-    Some(KeyGuard { key: key.name.clone(), parts: parts(key, before, after, after)?, once: Some((table, rows?)) })
+    let names = |key: &Key| -> Option<Vec<String>> {
+        key.parts.iter().map(|part| Some(before.column_by_id(part.column)?.name.clone())).collect()
+    };
+    let identity = names(before.clustered_key()?)?;
+    let plain = |old: &Key| parts(old, before, after, before).and_then(|_| names(old));
+    let unique: Option<Vec<Vec<String>>> = before.keys.iter().filter(|old| old.kind.is_unique()).map(plain).collect();
+    // The names are looked for in a text whose character set is not known.
+    let unique = unique.filter(|_| identity.iter().all(|name| name.chars().all(|c| c.is_ascii_graphic() && c != '`')));
+    let once = Once { table: qualified(before.database.as_deref(), &before.name), identity, unique };
+    Some(KeyGuard { key: key.name.clone(), parts: parts(key, before, after, after)?, once: Some(once) })
 }
 
 /// Whether a key of the table begins with all columns of `wanted`, in any order.
@@ -109,10 +143,22 @@ pub(super) fn parent(key: &ForeignKey, before: &Table, after: &Table) -> Option<
             .then(|| GuardedColumn { name: new.name.clone(), kind: type_of(new) })
     };
     let database = key.parent_database.clone().or_else(|| before.database.clone());
+    let child = qualified(before.database.as_deref(), &before.name);
+    let quoted = qualified(database.as_deref(), &key.parent_table);
+    let stamped = before.columns.iter().filter(|column| column.on_update_now && !key.columns.contains(&column.id));
+    // Such a one forbids the delete before the change and after it.
+    let restricted =
+        before.foreign_keys.iter().any(|old| old.parent_table == key.parent_table && old.columns == key.columns);
     Some(ParentGuard {
         parts: key.columns.iter().map(part).collect::<Option<_>>()?,
-        child: qualified(before.database.as_deref(), &before.name),
-        quoted: qualified(database.as_deref(), &key.parent_table),
+        on_delete: key.on_delete,
+        on_update: key.on_update,
+        stamped: stamped.map(|column| quote(&column.name)).collect(),
+        // No trigger may write to its own table.
+        may_cascade: child != quoted && !restricted,
+        child,
+        child_name: before.name.clone(),
+        quoted,
         parent: (database, key.parent_table.clone()),
         parent_columns: key.parent_columns.clone(),
     })
@@ -133,6 +179,11 @@ fn is_whole(parts: &[GuardedColumn], row: &str) -> String {
     parts.iter().map(|part| format!("{row}.{} IS NOT NULL", quote(&part.name))).collect::<Vec<_>>().join(" AND ")
 }
 
+/// True of the row `guarded` that has the values of `row` in these columns.
+fn is_row(columns: &[String], row: &str) -> String {
+    columns.iter().map(|column| format!("guarded.{0} = {row}.{0}", quote(column))).collect::<Vec<_>>().join(" AND ")
+}
+
 impl KeyGuard {
     /// The columns and keys of its table.
     pub(super) fn table(&self) -> String {
@@ -150,17 +201,16 @@ impl KeyGuard {
 
     fn enter(&self, table: &str) -> String {
         let count = self.count(table, "NEW");
-        let Some((own, rows)) = &self.once else {
+        let Some(Once { table: own, identity, .. }) = &self.once else {
             return format!("IF {} THEN {count} END IF;", is_whole(&self.parts, "NEW"));
         };
-        let same: Vec<String> = rows.iter().map(|column| format!("guarded.{column} = NEW.{column}")).collect();
         format!(
             "IF {} THEN {count} IF (SELECT `guard n` FROM {table} WHERE {}) > 1 OR EXISTS (SELECT 1 FROM {own} guarded WHERE {} AND \
              NOT ({})) THEN {} END IF; END IF;",
             is_whole(&self.parts, "NEW"),
             pairs(&self.parts, "", "=", "NEW."),
             pairs(&self.parts, "guarded.", "=", "NEW."),
-            same.join(" AND "),
+            is_row(identity, "NEW"),
             refusal("23000", 1062, &format!("Duplicate entry for key '{}'", self.key))
         )
     }
@@ -175,6 +225,71 @@ impl KeyGuard {
             is_whole(&self.parts, "OLD"),
             list(&self.parts, "OLD.")
         )
+    }
+
+    /// What is done before a row is written and changed, so that upserts and IGNORE work as if the node had the key: a duplicate
+    /// gets the primary key of the row that it duplicates, and the server meets that row by itself.
+    pub(super) fn before(&self, table: &str) -> Vec<String> {
+        let Some(Once { table: own, identity, unique: Some(unique) }) = &self.once else { return Vec::new() };
+        let duplicate = format!("FROM {own} guarded WHERE {}", pairs(&self.parts, "guarded.", "=", "NEW."));
+        let redirect = |when: &str, duplicate: &str, allowed: &str| {
+            let take = identity.iter().map(|column| {
+                format!("NEW.{0} = (SELECT guarded.{0} {duplicate} LIMIT 1 LOCK IN SHARE MODE)", quote(column))
+            });
+            // The first look takes no lock: a gap lock before an insert would make deadlocks of inserts side by side. Writers
+            // of one key then queue at its row in the guard's table, for the same reason.
+            format!(
+                "IF {when} THEN BEGIN DECLARE `guard met` INT; SELECT COUNT(*) INTO `guard met` {duplicate}; IF `guard met` THEN \
+                 BEGIN {CLIENT_TEXT} IF {allowed} THEN INSERT INTO {table} VALUES ({}, 1) ON DUPLICATE KEY UPDATE `guard n` = \
+                 `guard n`; IF EXISTS (SELECT 1 {duplicate} LOCK IN SHARE MODE) THEN SET {}; END IF; END IF; END; END IF; END; \
+                 END IF;",
+                list(&self.parts, "NEW."),
+                take.collect::<Vec<_>>().join(", "),
+            )
+        };
+        let lenient = quote_text(&format!("{COMMENTS}INSERT.*[[:<:]](IGNORE|DUPLICATE)[[:>:]]"));
+        // VALUES() would give the other row's key. The process list cuts a text at 65,535 bytes.
+        let reads_key =
+            identity.iter().flat_map(|name| ["VALUES(", "VALUE(", "."].map(|head| format!("{head}{name})")));
+        let reads_key = reads_key.map(|text| {
+            format!(
+                "LOCATE({}, REGEXP_REPLACE(`guard text`, '(?is)^.*?DUPLICATE|[[:space:]`\"]', '')) = 0",
+                quote_text(&text)
+            )
+        });
+        let not_upsert =
+            format!("`guard text` NOT LIKE '%DUPLICATE%' OR {}", reads_key.collect::<Vec<_>>().join(" AND "));
+        // A conflict in a key that all nodes have comes first.
+        let free =
+            unique.iter().map(|key| format!("NOT EXISTS (SELECT 1 FROM {own} guarded WHERE {})", is_row(key, "NEW")));
+        let insert = format!("LENGTH(`guard text`) < 65000 AND `guard text` REGEXP {lenient} AND ({not_upsert})");
+        let insert = format!("{insert} AND {}", free.collect::<Vec<_>>().join(" AND "));
+        let update = format!(
+            "`guard text` REGEXP {}",
+            quote_text(&format!("{COMMENTS}UPDATE[[:space:]]+(LOW_PRIORITY[[:space:]]+)?IGNORE[[:>:]]"))
+        );
+        let whole = is_whole(&self.parts, "NEW");
+        let moved = format!("{whole} AND NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
+        let other = format!("{duplicate} AND NOT ({})", is_row(identity, "OLD"));
+        vec![redirect(&whole, &duplicate, &insert), redirect(&moved, &other, &update)]
+    }
+
+    /// The valid statements that it rejects.
+    pub(super) fn rejections(&self) -> Vec<Rejection> {
+        let Some(once) = &self.once else { return Vec::new() };
+        let of = |writes, what: &str| {
+            Rejection::new(writes, format!("{what} that meets a duplicate of key `{}` (error 1062)", self.key))
+        };
+        let mut all = vec![of(Writes::Replacing, "a REPLACE")];
+        if once.unique.is_some() {
+            all.push(of(
+                Writes::UpsertingKey(once.identity.clone()),
+                "an upsert of over 64 kB, or with VALUES() of the primary key,",
+            ));
+        } else {
+            all.extend([of(Writes::Upserting, "an upsert"), of(Writes::Ignoring, "an INSERT or UPDATE IGNORE")]);
+        }
+        all
     }
 
     /// What is done after a row is written, changed, and deleted.
@@ -204,7 +319,7 @@ impl ParentGuard {
         )
     }
 
-    /// What is done before a row of the child is written, changed, and deleted.
+    /// What is done after a row of the child is written and changed, and before it is deleted.
     pub(super) fn child(&self, table: &str) -> [String; 3] {
         let text = "Cannot add or update a child row: a foreign key constraint fails";
         let refused = format!("EXIT HANDLER FOR 1452 {}", refusal("23000", 1452, text));
@@ -249,17 +364,67 @@ impl ParentGuard {
             let itself = self.parent_columns.iter().map(|column| format!("{0} = OLD.{0}", quote(column)));
             theirs.push(format!("NOT ({})", itself.collect::<Vec<_>>().join(" AND ")));
         }
-        let text = "Cannot delete or update a parent row: a foreign key constraint fails";
-        let asked = format!(
-            "BEGIN DECLARE found INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END; SELECT 1 INTO found FROM {} WHERE {} \
-             LIMIT 1 LOCK IN SHARE MODE; IF found THEN {} END IF; END;",
-            self.child,
-            theirs.join(" AND "),
-            refusal("23000", 1451, text)
-        );
+        let theirs = theirs.join(" AND ");
+        let refused = refusal("23000", 1451, "Cannot delete or update a parent row: a foreign key constraint fails");
+        let asked = |cascade: Option<String>| {
+            // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
+            // parent might stay after all, and without the checks nothing cascades.
+            let action = cascade.map_or(refused.clone(), |cascade| {
+                format!(
+                    "BEGIN {CLIENT_TEXT} IF @@foreign_key_checks AND `guard text` NOT REGEXP \
+                     '(?i)[[:<:]]IGNORE[[:>:]]' THEN {cascade} WHERE {theirs}; ELSE {refused} END IF; END;"
+                )
+            });
+            format!(
+                "BEGIN DECLARE `guard met` INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END; SELECT 1 INTO `guard \
+                 met` FROM {} WHERE {theirs} LIMIT 1 LOCK IN SHARE MODE; IF `guard met` THEN {action} END IF; END;",
+                self.child
+            )
+        };
         let same: Vec<String> =
             self.parent_columns.iter().map(|column| format!("OLD.{0} <=> NEW.{0}", quote(column))).collect();
-        [format!("IF NOT ({}) THEN {asked} END IF;", same.join(" AND ")), asked]
+        [format!("IF NOT ({}) THEN {} END IF;", same.join(" AND "), asked(None)), asked(self.cascade())]
+    }
+
+    /// What does to children what the foreign key would do when their parent is deleted, up to WHERE.
+    fn cascade(&self) -> Option<String> {
+        match self.on_delete {
+            ReferentialAction::Cascade if self.may_cascade => Some(format!("DELETE FROM {}", self.child)),
+            ReferentialAction::SetNull if self.may_cascade => {
+                let nulls = self.parts.iter().map(|part| format!("{} = NULL", quote(&part.name)));
+                let set: Vec<String> =
+                    nulls.chain(self.stamped.iter().map(|name| format!("{name} = {name}"))).collect();
+                Some(format!("UPDATE {} SET {}", self.child, set.join(", ")))
+            }
+            _ => None,
+        }
+    }
+
+    /// The valid statements that it rejects.
+    pub(super) fn rejections(&self) -> Vec<Rejection> {
+        let acts = |action| matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull);
+        let parent = &self.parent.1;
+        let of_parent = |writes, text: String| Rejection {
+            parent: Some(self.parent.clone()),
+            promise: Some("parents-unchanged"),
+            ..Rejection::new(writes, text)
+        };
+        let orphan = format!("a write of a row without a parent in `{parent}`, also with IGNORE (error 1452)");
+        let mut all = vec![Rejection::new(Writes::Ignoring, orphan)];
+        if self.cascade().is_some() {
+            let text = format!("a DELETE of a row of `{parent}` with children that has IGNORE or names their table");
+            all.push(of_parent(Writes::DeletingBeside(self.child_name.clone()), text));
+        } else if acts(self.on_delete) {
+            all.push(of_parent(
+                Writes::Deleting,
+                format!("a DELETE of a row of `{parent}` with children (error 1451)"),
+            ));
+        }
+        if acts(self.on_update) {
+            let text = format!("an UPDATE of the key of a row of `{parent}` with children (error 1451)");
+            all.push(of_parent(Writes::Updating(self.parent_columns.clone()), text));
+        }
+        all
     }
 }
 

@@ -230,12 +230,9 @@ impl Catalog {
             table.temporary = create.temporary;
             table.hidden_doc_id = if table.needs_doc_id() { HiddenDocId::There } else { HiddenDocId::Gone };
             table.old_format = None;
-            // Foreign keys and the counter are not copied; keys that were made for foreign keys are now the table's.
+            // Foreign keys and the counter are not copied. Keys that were made for foreign keys stay replaceable (10.11.19).
             table.foreign_keys.clear();
             table.options.auto_increment = None;
-            for key in &mut table.keys {
-                key.generated_for_fk = false;
-            }
             return Applied { after: Some(self.put_table(name, table, database)), ..Applied::default() };
         }
         let elements = [create.columns.len(), create.keys.len(), create.foreign_keys.len(), create.checks.len()];

@@ -22,7 +22,7 @@ pub(super) enum PendingKey<'a> {
 }
 
 /// The engine's name as the server spells it.
-pub(in crate::ddl) fn engine_name(written: &str) -> String {
+pub(crate) fn engine_name(written: &str) -> String {
     let known = match written.to_ascii_lowercase().as_str() {
         "innodb" | "innobase" => "InnoDB",
         "myisam" => "MyISAM",

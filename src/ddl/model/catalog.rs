@@ -291,6 +291,14 @@ impl Catalog {
         table.old_format = format.filter(|_| table.options.row_format.is_none());
     }
 
+    /// Says which keys of a table the server has made for foreign keys. No definition shows that.
+    pub(crate) fn set_implicit_keys(&mut self, database: &str, name: &str, keys: &[String]) {
+        let Some(known) = self.table(Some(database), name).table() else { return };
+        let mut table = Table::clone(known);
+        table.keys.iter_mut().for_each(|key| key.generated_for_fk = keys.contains(&key.name));
+        self.insert(table);
+    }
+
     /// Says that a table was rebuilt: in today's format.
     pub fn rebuilt(&mut self, table: &Table) {
         let database = self.fold(table.database.as_deref().unwrap_or_default()).into_owned();

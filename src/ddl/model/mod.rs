@@ -24,7 +24,7 @@ mod types;
 pub(super) use accounts::accounts;
 pub(super) use alter::PASSES;
 pub use apply::Applied;
-pub(in crate::ddl) use build::engine_name;
+pub(crate) use build::engine_name;
 pub use catalog::{Catalog, Database, Lookup, Object};
 pub(crate) use charset::bytes_per_character;
 pub(super) use charset::{canonical, canonical_collation, is_charset, of_collation as charset_of};

@@ -240,6 +240,19 @@ impl Table {
         self.columns.iter().find(|column| column.id == id)
     }
 
+    /// The columns that a generated column reads, by itself and through other generated columns.
+    pub(crate) fn inputs_of<'t>(&'t self, column: &Column) -> Vec<&'t Column> {
+        let read = |column: &Column| column.generated.as_ref().map(|by| by.columns.clone()).unwrap_or_default();
+        let (mut inputs, mut waiting) = (Vec::<&Column>::new(), read(column));
+        while let Some(id) = waiting.pop() {
+            if let Some(input) = self.column_by_id(id).filter(|_| inputs.iter().all(|known| known.id != id)) {
+                waiting.extend(read(input));
+                inputs.push(input);
+            }
+        }
+        inputs
+    }
+
     /// Where a column stands, from 0.
     pub(crate) fn column_index(&self, id: ColumnId) -> Option<usize> {
         self.columns.iter().position(|column| column.id == id)

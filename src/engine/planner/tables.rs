@@ -9,6 +9,7 @@ use crate::cluster::{ClusterError, Connector, Programs, Session, catch_up, snaps
 use crate::ddl::ServerProfile;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Database, HiddenDocId, Object as Known};
+use crate::engine::implicit_keys;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen};
 use crate::plan::{Amount, Named};
@@ -110,6 +111,7 @@ pub(super) async fn look(
             database.objects.insert(name.table.clone(), Known::Gone);
         }
     }
+    know_implicit_keys(connector, &snapshots.shown[0].0, named, &mut seen).await;
     // Statements may write a name in another way than the server keeps it.
     for (written, known) in named.tables.iter().zip(&names).filter(|(written, known)| written != known) {
         if let Some(facts) = seen.sizes.get(known).cloned() {
@@ -122,6 +124,20 @@ pub(super) async fn look(
     seen.findings = agreement(&snapshots);
     seen.before = seen.catalog.clone();
     seen
+}
+
+/// Marks the keys that a new key of the migration would replace. An account that may only read does not find them.
+async fn know_implicit_keys(connector: &Connector, node: &str, named: &Named, seen: &mut KnownTables) {
+    let Some(node) = connector.node(node).ok().filter(|_| !connector.is_read_only()) else { return };
+    match implicit_keys::find(connector, node, &seen.catalog, &named.key_columns).await {
+        Ok(found) => {
+            for (name, keys) in found {
+                seen.catalog.set_implicit_keys(&name.database, &name.table, &keys);
+                seen.sizes.entry(name).and_modify(|facts| facts.implicit_keys = keys);
+            }
+        }
+        Err(error) => tracing::info!("It is unknown which keys the server has made for foreign keys. {error}"),
+    }
 }
 
 /// Adds the names of databases, triggers, routines, events and accounts, from the first node that answers.

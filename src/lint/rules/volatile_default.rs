@@ -16,7 +16,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let Operation::AddColumn { column, .. } = &clause.operation else { continue };
         let name = quoted(&column.name);
         let table = unit.quoted(&alter.table);
-        let own = || own_values(&unit.ast, unit.sql, unit.before.as_ref()?, unit.after.as_ref()?, unit.dialect);
+        let own = || own_values(&unit.ast, unit.sql, unit.before.as_ref()?, unit.after.as_ref()?, unit.dialect, None);
         let differs = |sink: &mut Sink, span: Span, severity: Severity| {
             let wait = file.wait_text(unit, "For this the table is rebuilt while every write of the cluster waits.");
             let instead = own().and_then(|own| own.instead);

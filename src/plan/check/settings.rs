@@ -21,6 +21,8 @@ const EQUAL: &[&str] = &[
     "character_set_server",
     "collation_server",
     "default_storage_engine",
+    "default_week_format",
+    "div_precision_increment",
     "explicit_defaults_for_timestamp",
     "foreign_key_checks",
     "innodb_default_row_format",
