@@ -17,6 +17,7 @@ mod follow;
 mod foreseen;
 mod gone;
 mod guards;
+mod implicit_keys;
 mod in_use;
 pub mod journal_writer;
 pub mod kept;

@@ -163,6 +163,11 @@ impl Player {
                 Likeness::Reworded => drop(self.reworded.insert(name.clone())),
                 Likeness::None => drop(self.unsure.insert(name.clone())),
             }
+            if let Some(keys) = known.map(|facts| &facts.implicit_keys).filter(|keys| !keys.is_empty())
+                && !self.twin.make_implicit(session, &name, keys).await?
+            {
+                self.unsure.insert(name.clone());
+            }
             for trigger in known.into_iter().flat_map(|facts| &facts.triggers) {
                 self.twin.copy_trigger(session, &name.database, trigger).await?;
             }

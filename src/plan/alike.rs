@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use super::draft::Apart;
 use super::facts::{TableFacts, TableName};
+use super::time_zone::OWN_TIME_ZONE;
 use super::{Draft, Drafter, Drafts, temporary};
-use crate::ddl::model::{Catalog, Table};
+use crate::ddl::model::Catalog;
+use crate::ddl::{Reason, Verdict};
 use crate::migration::Unreadable;
 
 impl Drafter<'_> {
@@ -41,7 +43,12 @@ impl Drafter<'_> {
         let parts = self.draft(&mut after, &all)?;
         let fails = |draft: &&Draft| {
             let ours = found.contains_key(&draft.part_of.written);
-            ours && (!draft.fits() || draft.stays_here.is_some() || !ends_alike(draft, &after, catalog))
+            // What needs a zone of its own can still roll.
+            let stays =
+                |why: &Reason| why.code != OWN_TIME_ZONE || draft.rolling.compatibility.verdict == Verdict::Unsafe;
+            ours && (!draft.fits()
+                || draft.stays_here.as_ref().is_some_and(stays)
+                || !ends_alike(draft, &after, catalog))
         };
         let failed: Vec<usize> = parts.statements.iter().filter(fails).map(|draft| draft.part_of.written).collect();
         all.retain(|written, _| !failed.contains(written));
@@ -65,10 +72,7 @@ pub(super) fn runs_triggers(draft: &Draft, sizes: &BTreeMap<TableName, TableFact
 pub(super) fn ends_alike(draft: &Draft, parts: &Catalog, whole: &Catalog) -> bool {
     let end = |catalog: &Catalog| {
         let name = draft.tables.first()?;
-        let mut table = Table::clone(catalog.table(Some(&name.database), &name.table).table()?);
-        // A key that the server would have made for a foreign key is one that was written, then.
-        table.keys.iter_mut().for_each(|key| key.generated_for_fk = false);
-        Some(table)
+        catalog.table(Some(&name.database), &name.table).table().cloned()
     };
     match (end(parts), end(whole)) {
         (Some(parts), Some(whole)) => parts.same_definition(&whole),

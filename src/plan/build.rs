@@ -345,9 +345,12 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
         // On an empty table every statement is as short as it gets.
         metadata_only: draft.judgement.moves == Moves::Nothing || draft.empty,
         stays_here: stays_here.as_ref(),
+        zone_use: draft.zone_use.as_ref(),
         shortest: stall_seconds.filter(|_| draft.empty).unwrap_or(shortest),
         rsu: &draft.rolling.compatibility,
         promises: &draft.rolling.promises,
+        rejections: &draft.rolling.rejections,
+        roll_seconds: price(draft, size, Method::Rsu, situation).total_seconds,
         unguardable: situation.unguardable.get(&draft.index),
         misfits: situation.misfits.get(&draft.index),
         new_column: draft.new_column.is_some()

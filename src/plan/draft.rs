@@ -10,7 +10,7 @@ use super::{
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::model::Table;
-use crate::ddl::{Alike, Judgement, Loss, Preparation, Reason, Refusal, Rolling, SplitPart, WayBack};
+use crate::ddl::{Alike, Judgement, Loss, Preparation, Reason, Refusal, Rolling, SplitPart, WayBack, ZoneUse};
 use crate::sql::Dialect;
 
 /// One statement, read and judged.
@@ -60,6 +60,8 @@ pub struct Draft {
     pub carried: String,
     /// Why it would do something else on the other nodes when it is sent to one of them.
     pub stays_here: Option<Reason>,
+    /// What of it depends on the time zone.
+    pub zone_use: Option<ZoneUse>,
     /// What the account that runs it must be allowed.
     pub needs: Vec<Need>,
     /// What the server will do.

@@ -32,14 +32,17 @@ mod policy;
 mod privileges;
 mod rates;
 mod read;
+mod rejected;
 mod rows;
 mod session;
 mod shown;
 mod situation;
 mod temporary;
+mod time_zone;
 mod title;
 mod trace;
 mod types;
+mod unreplicated;
 mod votes;
 
 pub use alternative::alternatives;
@@ -72,11 +75,14 @@ pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy};
 pub use privileges::{Level, Need, Right, When, needs};
 pub use rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
+pub(crate) use rejected::{is_among, rejected_on};
 pub use session::{Part, limits, part};
 pub(crate) use session::{beyond_reading, lift_at};
 pub use situation::Situation;
+pub(crate) use time_zone::{UTC_OFFSETS, zones_differ};
 pub use types::{
     Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Keeps, LateCheck,
     LeftTable, Method, Override, Pass, Plan, PlannedStatement, Played, RowWork, Split, SplitStatement, TableGuards,
 };
+pub(crate) use unreplicated::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use votes::stays_primary;

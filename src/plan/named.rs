@@ -6,7 +6,7 @@ use super::dependents::takes;
 use super::facts::TableName;
 use super::input::Input;
 use super::{Part, part, rows};
-use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, PartitionOp, Statement};
+use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::queries::{Change, called, change, changes};
 use crate::sql::Dialect;
 
@@ -21,6 +21,8 @@ pub struct Named {
     pub dropped: BTreeSet<String>,
     /// Something is taken away that views, triggers or routines may name.
     pub takes: bool,
+    /// The columns that new keys begin with, and those that get another name, in lower case.
+    pub key_columns: BTreeSet<String>,
 }
 
 /// A name that needs a database and has none.
@@ -53,6 +55,7 @@ impl Named {
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
         self.takes |= takes(&tree, text);
+        self.key_columns.extend(key_columns(&tree));
     }
 }
 
@@ -90,6 +93,24 @@ pub(super) fn others(tree: &Statement) -> impl Iterator<Item = (&PartitionOp, &O
         Operation::Partition(op) => Some((&**op, op.other_table()?)),
         _ => None,
     })
+}
+
+/// The columns by which a statement may replace the key that the server has made for a foreign key.
+fn key_columns(tree: &Statement) -> Vec<String> {
+    let mut names: Vec<&Ident> = Vec::new();
+    if let Body::CreateIndex(index) = &tree.body {
+        names.extend(index.key.parts.first().map(|part| &part.column));
+    }
+    for operation in tree.operations() {
+        names.extend(match operation {
+            Operation::AddKey(key) => key.parts.first().map(|part| &part.column),
+            Operation::AddForeignKey(key) => key.columns.first(),
+            Operation::ModifyColumn { column, .. } => column.key.map(|_| &column.name),
+            Operation::ChangeColumn { old, .. } | Operation::RenameColumn { from: old, .. } => Some(old),
+            _ => None,
+        });
+    }
+    names.into_iter().map(|name| name.value.to_lowercase()).collect()
 }
 
 pub(super) fn databases_dropped(tree: &Statement) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! Which statements run together: a drain is the most expensive part of a small roll, so neighbours share one.
 
-use super::{Method, Pass, PlannedStatement};
+use super::{Level, Method, Pass, PlannedStatement};
 use crate::ddl::Verdict;
 
 /// Groups the statements of a plan in which nothing is refused.
@@ -45,5 +45,11 @@ fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
     let safe = |statement: &PlannedStatement| statement.rsu.verdict == Verdict::Safe;
     // A conversion window is opened for the shortest time that does, so such a statement rolls alone.
     let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
-    windowless && (apart || (safe(one) && safe(other)))
+    // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.
+    let refers = |child: &PlannedStatement, parent: &PlannedStatement| {
+        let mut rights = child.needs.iter().flat_map(|need| &need.any);
+        child.guards.is_some()
+            && rights.any(|right| parent.table().is_some_and(|table| right.on == Level::Table(table)))
+    };
+    windowless && !refers(other, one) && (apart || (safe(one) && safe(other)))
 }

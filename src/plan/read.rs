@@ -12,6 +12,7 @@ use super::named::{Procedures, databases_dropped, mentions, of_tables, others, r
 use super::origin::Origins;
 use super::rows::{self, Transactions};
 use super::temporary::in_one_session;
+use super::time_zone::Subject;
 use super::trace::{must_show, reaches_others, repeatable};
 use super::{
     ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Meanwhile, Parent, Part, PartOf, Rows, TableCopy,
@@ -230,7 +231,10 @@ impl<'c> Reader<'c> {
         let own = self.own_values(written, &judged);
         let Judged { applied, mut judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys } =
             judged;
-        let carried = self.local.carried(tree, text);
+        let moves = (!empty).then_some(judgement.moves);
+        let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
+        let zone = subject.in_zone(self.local.time_zone(), &self.global);
+        let carried = self.local.carried(tree);
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
         let is_database =
@@ -297,10 +301,12 @@ impl<'c> Reader<'c> {
             carried,
             stays_here: self
                 .local
-                .against(tree, text)
+                .against(tree)
+                .or(zone.against)
                 .or_else(|| in_one_session(tree))
                 .or_else(|| own.as_ref().map(|own| own.why.clone())),
-            alike: own.and_then(|own| own.instead).or_else(|| filled_apart(tree, text, dialect)),
+            zone_use: zone.uses,
+            alike: zone.instead.or(own.and_then(|own| own.instead)).or_else(|| filled_apart(tree, text, dialect)),
             filled: matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_)))),
             mentions: mentions(tree, text, database, dialect),
             part,
@@ -315,7 +321,7 @@ impl<'c> Reader<'c> {
             return None;
         }
         let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
-        own_values(written.tree, written.text, before, after, written.dialect)
+        own_values(written.tree, written.text, before, after, written.dialect, self.local.time_zone())
     }
 
     /// What a copying tool would be asked for.

@@ -25,6 +25,7 @@ pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
 pub use log::{Log, Seen};
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
+pub(crate) use plain::shown;
 pub use program::Program;
 pub use routine::{called, changes};
 pub use syntax::Name;

@@ -171,7 +171,7 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<PlainToken> {
 }
 
 /// A query for people: without its values, in one line, and no longer than one reads.
-pub(super) fn shown(sql: &str, dialect: Dialect) -> String {
+pub(crate) fn shown(sql: &str, dialect: Dialect) -> String {
     const LONGEST: usize = 300;
     let mut text = String::new();
     for piece in pieces(sql, dialect) {

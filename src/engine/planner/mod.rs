@@ -2,7 +2,9 @@
 //! say, and then the same judgement and decision as without a cluster.
 
 mod dependents;
+mod guards;
 mod keep;
+mod nodes;
 mod played;
 mod programs;
 mod queries;
@@ -30,8 +32,8 @@ use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, TableName, seen_nodes, unseen_nodes};
 use crate::plan::{
     Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
-    Rates, Rolling, Situation, TableGuards, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile,
-    named_again, redraft,
+    Rates, Rolling, Situation, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile, named_again,
+    redraft,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -331,7 +333,11 @@ async fn decided(
     }
     dependents::annotate(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
     queries::annotate(connector, settings, &seen, &mut drafts).await;
-    let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
+    for (index, reason) in nodes::obstacles(connector, spare, &nodes, &seen, &drafts, choices).await.map_err(unseen)? {
+        obstacles.entry(index).or_default().push(reason);
+    }
+    guards::annotate(connector, settings, &nodes, &seen, &mut drafts).await;
+    let unguardable = guards::unguardable(connector, spare, &nodes, &seen, &drafts).await;
     let mut situation = Situation {
         rates,
         rolling: rolling(&nodes),
@@ -368,53 +374,6 @@ async fn decided(
     let mut findings = checked(choices.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
     findings.extend(seen.findings);
     Ok(Planned { plan, findings })
-}
-
-/// By statement: why no triggers can be made for it.
-async fn unguardable(
-    connector: &Connector,
-    node: &Node,
-    drafts: &[Draft],
-    nodes: &[NodeObservation],
-) -> BTreeMap<usize, Reason> {
-    let mut found = BTreeMap::new();
-    for draft in drafts.iter().filter(|draft| !draft.rolling.guards.is_empty() || draft.new_column.is_some()) {
-        let Some(table) = draft.tables.first() else { continue };
-        let mut facts = nodes.iter().filter_map(|node| node.facts.as_ref().ok());
-        let parents = draft.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
-        let parents: Vec<TableName> = parents.map(|(database, name)| TableName::new(database, name)).collect();
-        let objection = facts.find_map(|facts| {
-            std::iter::once(table).chain(&parents).find_map(|table| TableGuards::objection(table, facts))
-        });
-        let objection = match objection {
-            None => changed_by_others(connector, node, &parents).await,
-            some => some,
-        };
-        found.extend(objection.map(|reason| (draft.index, reason)));
-    }
-    found
-}
-
-/// Why triggers do not see all that becomes of these tables: their own foreign keys change them, on each node.
-async fn changed_by_others(connector: &Connector, node: &Node, tables: &[TableName]) -> Option<Reason> {
-    let reason = |text: String| Some(Reason::new("no-guards", text));
-    for table in tables {
-        let sql = "SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name \
-                   = ? AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')) LIMIT 1";
-        let ask = async |session: &mut Session| -> Result<Option<String>, ClusterError> {
-            session.query_with(sql, (&table.database, &table.table)).await?.scalar()
-        };
-        match connector.look(node, ask).await {
-            Ok(None) => {}
-            Ok(Some(key)) => {
-                return reason(format!(
-                    "Triggers cannot guarantee them, because foreign key `{key}` changes rows of {table} by itself."
-                ));
-            }
-            Err(error) => return reason(format!("It is unknown whether triggers can guarantee them: {error}")),
-        }
-    }
-    None
 }
 
 /// Whether the server expects a row change to look at so few rows that one transaction will do. It evaluates functions for that, also
