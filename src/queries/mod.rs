@@ -26,6 +26,7 @@ pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
 pub use log::{Log, Seen};
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
+pub(crate) use plain::shown;
 pub use program::Program;
 pub use routine::{Definitions, Routine, called};
 pub use syntax::Name;

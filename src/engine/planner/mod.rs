@@ -2,7 +2,9 @@
 //! say, and then the same judgement and decision as without a cluster.
 
 mod dependents;
+mod guards;
 mod keep;
+mod nodes;
 mod played;
 mod programs;
 mod queries;
@@ -328,7 +330,11 @@ async fn decided(
     }
     dependents::annotate(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
     queries::annotate(connector, settings, &seen, &mut drafts).await;
-    let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
+    for (index, reason) in nodes::obstacles(connector, spare, &nodes, &seen, &drafts, choices).await.map_err(unseen)? {
+        obstacles.entry(index).or_default().push(reason);
+    }
+    guards::annotate(connector, settings, &nodes, &seen, &mut drafts).await;
+    let unguardable = guards::unguardable(connector, spare, &nodes, &seen, &drafts).await;
     let no_triggers = no_triggers(&drafts, &nodes);
     let mut situation = Situation {
         rates,
@@ -367,53 +373,6 @@ async fn decided(
     let mut findings = checked(choices.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
     findings.extend(seen.findings);
     Ok(Planned { plan, findings })
-}
-
-/// By statement: why no triggers can be made for it.
-async fn unguardable(
-    connector: &Connector,
-    node: &Node,
-    drafts: &[Draft],
-    nodes: &[NodeObservation],
-) -> BTreeMap<usize, Reason> {
-    let mut found = BTreeMap::new();
-    for draft in drafts.iter().filter(|draft| !draft.rolling.guards.is_empty() || draft.new_column.is_some()) {
-        let Some(table) = draft.tables.first() else { continue };
-        let mut facts = nodes.iter().filter_map(|node| node.facts.as_ref().ok());
-        let parents = draft.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
-        let parents: Vec<TableName> = parents.map(|(database, name)| TableName::new(database, name)).collect();
-        let objection = facts.find_map(|facts| {
-            std::iter::once(table).chain(&parents).find_map(|table| TableGuards::objection(table, facts))
-        });
-        let objection = match objection {
-            None => changed_by_others(connector, node, &parents).await,
-            some => some,
-        };
-        found.extend(objection.map(|reason| (draft.index, reason)));
-    }
-    found
-}
-
-/// Why triggers do not see all that becomes of these tables: their own foreign keys change them, on each node.
-async fn changed_by_others(connector: &Connector, node: &Node, tables: &[TableName]) -> Option<Reason> {
-    let reason = |text: String| Some(Reason::new("no-guards", text));
-    for table in tables {
-        let sql = "SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name \
-                   = ? AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')) LIMIT 1";
-        let ask = async |session: &mut Session| -> Result<Option<String>, ClusterError> {
-            session.query_with(sql, (&table.database, &table.table)).await?.scalar()
-        };
-        match connector.look(node, ask).await {
-            Ok(None) => {}
-            Ok(Some(key)) => {
-                return reason(format!(
-                    "Triggers cannot guarantee them, because foreign key `{key}` changes rows of {table} by itself."
-                ));
-            }
-            Err(error) => return reason(format!("It is unknown whether triggers can guarantee them: {error}")),
-        }
-    }
-    None
 }
 
 /// By table: why no triggers can watch it.
