@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::alike::runs_triggers;
-use super::alternative::APPEND_MEMBERS;
+use super::alternative::{APPEND_MEMBERS, why_not_online};
 use super::facts::{TableFacts, TableName};
 use super::meanwhile::COPIED_MEANWHILE;
 use super::{
@@ -41,7 +41,10 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     let refusing = draft.refusing();
     let fits = refusing.is_empty() && !situation.obstacles.contains_key(&draft.index);
     let size = size(&draft, situation);
-    let decision = verdict(&draft, size, situation);
+    let mut decision = verdict(&draft, size, situation);
+    if decision.method == Method::Refuse && fits {
+        decision.reasons.extend(why_not_online(&draft, situation));
+    }
     let estimate = price(&draft, size, decision.method, situation);
     let split = split(&draft, size, situation);
     let mut destroys = loss::measured(draft.destroys, situation);

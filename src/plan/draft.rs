@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::facts::TableName;
 use super::{
     Again, ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows,
-    TableCopy,
+    RowsMet, TableCopy,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::model::Table;
@@ -96,6 +96,10 @@ pub struct Draft {
     pub alternatives: Vec<Reason>,
     /// How new columns would do it, where they can.
     pub new_column: Option<ColumnChange>,
+    /// Why they cannot, as a part of a sentence.
+    pub no_shadow: Option<String>,
+    /// What it asks the rows that it meets, should today's not do.
+    pub rows_met: RowsMet,
     /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
     pub copy: Option<Result<TableCopy, Vec<Reason>>>,
     /// Why the server would refuse it.

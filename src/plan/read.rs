@@ -14,7 +14,7 @@ use super::rows::{self, Transactions};
 use super::temporary::in_one_session;
 use super::trace::{must_show, reaches_others, repeatable};
 use super::{
-    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Meanwhile, Parent, Part, PartOf, Rows, TableCopy,
+    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Meanwhile, Parent, Part, PartOf, Rows, RowsMet, TableCopy,
     alternatives, data_checks, lift_at, limits, needs, part, table_copy,
 };
 use crate::ddl::ast::{Assignment, Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
@@ -74,6 +74,7 @@ struct Judged {
     data_checks: Vec<DataCheck>,
     late_checks: Vec<LateCheck>,
     destroys: Vec<(Loss, Rows)>,
+    rows_met: RowsMet,
 }
 
 /// What the statements so far leave for those after them.
@@ -201,10 +202,11 @@ impl<'c> Reader<'c> {
         let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
         let (data_checks, late_checks) = self.questions(written, &applied, &rows, is_changed);
         let destroys = loss::of_today(&judgement.destroys, &applied, &self.origins, database, self.catalog);
+        let rows_met = RowsMet::of(tree, text, database, &applied, &rows, &self.profile);
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        Judged { applied, judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys }
+        Judged { applied, judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys, rows_met }
     }
 
     /// What the server will do.
@@ -228,11 +230,22 @@ impl<'c> Reader<'c> {
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged { applied, mut judgement, fresh, empty, weighs, meanwhile, data_checks, late_checks, destroys } =
-            judged;
+        let Judged {
+            applied,
+            mut judgement,
+            fresh,
+            empty,
+            weighs,
+            meanwhile,
+            data_checks,
+            late_checks,
+            destroys,
+            rows_met,
+        } = judged;
         let carried = self.local.carried(tree, text);
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
+        let shadow = ColumnChange::of(tree, text, &self.session, &applied, &self.profile, self.makes_trigger());
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = part == Part::Change;
@@ -280,7 +293,9 @@ impl<'c> Reader<'c> {
             whole: None,
             empty,
             destroys,
-            new_column: ColumnChange::of(tree, text, &applied, &self.profile).filter(|_| !self.makes_trigger()),
+            no_shadow: shadow.clone().and_then(Result::err),
+            new_column: shadow.and_then(Result::ok),
+            rows_met,
             copy,
             must_show: must_show(tree, &applied),
             keeps: Keeps::by(&applied),
@@ -321,7 +336,7 @@ impl<'c> Reader<'c> {
     /// What a copying tool would be asked for.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
-        let mut copy = table_copy(tree, text, database, &self.session, applied)?;
+        let mut copy = table_copy(tree, text, database, &self.session, applied, &self.profile)?;
         if let Ok(copy) = &mut copy {
             // They are asked when the statements before have run: the table is then as the statement meets it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());

@@ -167,6 +167,12 @@ pub struct ColumnChange {
     pub swap: String,
     /// Drops the hidden columns.
     pub drop: String,
+    /// Find rows that only ALTER TABLE itself is known to convert. They are asked before the backfill, and before the swap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub irregular: Vec<LateCheck>,
+    /// Finds rows whose hidden columns do not hold what ALTER TABLE would store. It is asked before the swap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<LateCheck>,
 }
 
 /// A table after a statement.

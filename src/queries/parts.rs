@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Change;
 use crate::ddl::ast::KeyType as Kind;
-use crate::ddl::model::{BaseType, Table};
+use crate::ddl::model::{BaseType, ColumnType, Table};
 use crate::sql::{Dialect, TableName, Token, comma_separated, find_outside, quote_name, text_of, tokens};
 
 /// How the values of a key's column are written into SQL.
@@ -17,6 +17,27 @@ pub enum KeyKind {
     Bytes,
     /// In quotes, as the server prints them.
     Quoted,
+    /// As a DOUBLE: the six digits that the server prints of a FLOAT are another number.
+    Float,
+    /// By their place among so many members of an ENUM, which is how they are sorted.
+    Member(usize),
+}
+
+impl KeyKind {
+    /// `name < bound`, with any of the four signs. The server reads a range of the index for a list of members only.
+    fn compare(self, name: &str, sign: &str, bound: &str) -> String {
+        let (Self::Member(count), Ok(bound)) = (self, bound.parse::<usize>()) else {
+            return format!("{name} {sign} {bound}");
+        };
+        let holds = |place: &usize| match place.cmp(&bound) {
+            std::cmp::Ordering::Less => sign.starts_with('<'),
+            std::cmp::Ordering::Equal => sign.ends_with('='),
+            std::cmp::Ordering::Greater => sign.starts_with('>'),
+        };
+        // 0 is the empty value that a lenient mode stores for a wrong one.
+        let places: Vec<String> = (0..=count).filter(holds).map(|place| place.to_string()).collect();
+        if places.is_empty() { "FALSE".to_owned() } else { format!("{name} IN ({})", places.join(", ")) }
+    }
 }
 
 /// A column of the primary key.
@@ -65,7 +86,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         if divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(&column.name)) {
             return Err(format!("it changes the primary key of `{}`", table.name));
         }
-        let Some(kind) = kind(&column.data_type.base) else {
+        let Some(kind) = kind(&column.data_type) else {
             return Err(format!("column `{}` of the primary key has the type {}", column.name, column.data_type));
         };
         key.push(KeyColumn { name: column.name.clone(), kind });
@@ -73,9 +94,11 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
     Ok(Parts { table: name, shown: divisible.shown.clone(), key, condition: condition(sql, dialect) })
 }
 
-fn kind(base: &BaseType) -> Option<KeyKind> {
+fn kind(data_type: &ColumnType) -> Option<KeyKind> {
     use BaseType as T;
-    Some(match base {
+    Some(match data_type.base {
+        T::Float | T::Double if data_type.decimals.is_none() => KeyKind::Float,
+        T::Enum => KeyKind::Member(data_type.members.len()),
         // A DECIMAL is compared with a text as a floating-point number.
         T::TinyInt | T::SmallInt | T::MediumInt | T::Int | T::BigInt | T::Year | T::Decimal => KeyKind::Number,
         T::Char | T::VarChar | T::Binary | T::VarBinary => KeyKind::Bytes,
@@ -142,13 +165,17 @@ impl Parts {
             .map(|depth| {
                 let mut all: Vec<String> = (0..depth).map(|at| format!("{} = {}", names[at], bound[at])).collect();
                 let equal = if or_equal && depth == deepest { "=" } else { "" };
-                all.push(format!("{} {sign}{equal} {}", names[depth], bound[depth]));
+                all.push(self.key[depth].kind.compare(&names[depth], &format!("{sign}{equal}"), &bound[depth]));
                 format!("({})", all.join(" AND "))
             })
             .collect();
         match ways.as_slice() {
             [only] => only.clone(),
-            _ => format!("({} {sign}= {} AND ({}))", names[0], bound[0], ways.join(" OR ")),
+            _ => format!(
+                "({} AND ({}))",
+                self.key[0].kind.compare(&names[0], &format!("{sign}="), &bound[0]),
+                ways.join(" OR ")
+            ),
         }
     }
 
@@ -158,6 +185,8 @@ impl Parts {
             let name = quote_name(&column.name);
             match column.kind {
                 KeyKind::Number => format!("CAST({name} AS CHAR)"),
+                KeyKind::Float => format!("CAST(CAST({name} AS DOUBLE) AS CHAR)"),
+                KeyKind::Member(_) => format!("CAST({name} + 0 AS CHAR)"),
                 KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
                 KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
             }

@@ -21,6 +21,7 @@ mod checks;
 mod class;
 mod compat;
 mod connections;
+mod conversion;
 mod copy;
 mod demo;
 mod facts;
@@ -66,6 +67,7 @@ fn areas() -> Vec<Trial> {
         uses::tests(),
         compat::tests(),
         faults::tests(),
+        conversion::tests(),
         copy::tests(),
         demo::tests(),
         report::tests(),

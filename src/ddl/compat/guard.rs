@@ -34,6 +34,15 @@ pub enum Guard {
         /// An expression on `NEW`.
         part: String,
     },
+    /// The same, converted in one time zone whatever that of the client is.
+    KeepInZone {
+        /// The column's name.
+        column: String,
+        /// An expression on `NEW`.
+        part: String,
+        /// The zone, as SET takes it.
+        zone: String,
+    },
     /// A column that only changed nodes have keeps its default.
     Unused {
         /// The column's name.
@@ -100,7 +109,7 @@ impl Guard {
     /// The columns and keys of the table that it needs for itself.
     pub fn table(&self) -> Option<String> {
         match self {
-            Self::Refuse { .. } | Self::Keep { .. } | Self::Unused { .. } => None,
+            Self::Refuse { .. } | Self::Keep { .. } | Self::KeepInZone { .. } | Self::Unused { .. } => None,
             Self::Key(key) => Some(key.table()),
             Self::Parent(parent) => Some(parent.table()),
         }
@@ -128,6 +137,15 @@ impl Guard {
             }
             Self::Keep { column, part } => {
                 let sql = format!("SET NEW.{} = {part};", quote(column));
+                vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]
+            }
+            Self::KeepInZone { column, part, zone } => {
+                let back = "SET SESSION time_zone = client_zone;";
+                let sql = format!(
+                    "BEGIN DECLARE client_zone VARCHAR(64) DEFAULT @@SESSION.time_zone; DECLARE EXIT HANDLER FOR SQLEXCEPTION \
+                     BEGIN {back} RESIGNAL; END; SET SESSION time_zone = {zone}; SET NEW.{} = {part}; {back} END;",
+                    quote(column)
+                );
                 vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]
             }
             Self::Unused { column, kind, text, default } => {

@@ -97,7 +97,7 @@ fn with_type(column: &Column, written: &str) -> String {
 }
 
 /// A key's definition as ADD takes it.
-pub(super) fn key(table: &Table, key: &Key) -> String {
+pub(in crate::ddl) fn key(table: &Table, key: &Key) -> String {
     let name = quote(&key.name);
     let head = match key.kind {
         KeyType::Primary => "PRIMARY KEY".to_owned(),

@@ -31,7 +31,7 @@ use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, Tabl
 use crate::plan::{
     Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
     Rates, Rolling, Situation, TableGuards, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile,
-    named_again, redraft,
+    defer_row_checks, named_again, redraft,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -321,6 +321,7 @@ async fn decided(
     // The node that writes least can spare it most.
     let spare = connector.node(&order[0]).map_err(unseen)?;
     count_rows(connector, spare, &mut drafts, choices.check_timeout).await;
+    defer_row_checks(&mut drafts, &seen.sizes);
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
         // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
@@ -350,6 +351,9 @@ async fn decided(
     let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
     if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
         situation.copies = true;
+        plan = build(drafts.clone(), &situation);
+    }
+    if rows::rule_out_copies(connector, spare, &plan, &mut drafts, choices).await {
         plan = build(drafts, &situation);
     }
     plan.check_timeout = Some(choices.check_timeout);
