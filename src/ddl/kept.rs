@@ -1,7 +1,8 @@
 //! Drops that can be taken back: what is dropped gets another name instead, and a comment says what it was.
 //!
 //! One statement changes name and comment, so every node, and whoever looks after a crash, finds both or neither. A column
-//! becomes invisible as well, and where it had no default it gets one, so that writes which do not name it go on.
+//! becomes invisible as well, and where it had no default it gets one, so that writes which do not name it go on. Its
+//! indexes and checks go as they would with the drop: their names are free again, and they refuse no write.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -10,9 +11,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::KEPT_PREFIX;
-use super::ast::{BaseType, KeyType};
-use super::compat::render::{definition, foreign_key, own_checks};
-use super::model::{Column, ColumnDefault, Table, Visibility, same_name};
+use super::ast::{BaseType, KeyType, Operation};
+use super::compat::render::{definition, foreign_key, key, own_checks};
+use super::conversion::may_be_misprinted;
+use super::model::{Check, Column, ColumnDefault, Key, Table, Visibility, same_name};
 use crate::sql::{Dialect, TokenKind, quote_name, quote_text, replaced, tokens, unquote};
 
 /// The longest name that the server takes, in characters.
@@ -54,6 +56,10 @@ pub struct Label {
     pub comment: String,
     /// The foreign keys that a table had, as ADD takes them: kept rows must not hold up changes of their parents.
     pub foreign_keys: Vec<String>,
+    /// The indexes that a column was a part of, as ADD takes them.
+    pub indexes: Vec<String>,
+    /// The table's checks that read a column, as ADD takes them.
+    pub checks: Vec<String>,
 }
 
 const BEGINS: &str = "Dropped, kept until ";
@@ -72,7 +78,10 @@ impl fmt::Display for Label {
         if !self.comment.is_empty() {
             write!(f, " comment={}", coded(&self.comment))?;
         }
-        self.foreign_keys.iter().try_for_each(|key| write!(f, " key={}", coded(key)))
+        for (word, all) in [("key", &self.foreign_keys), ("index", &self.indexes), ("check", &self.checks)] {
+            all.iter().try_for_each(|one| write!(f, " {word}={}", coded(one)))?;
+        }
+        Ok(())
     }
 }
 
@@ -92,6 +101,8 @@ impl Label {
             invisible: one("invisible").is_some(),
             comment: one("comment").unwrap_or_default(),
             foreign_keys: all("key"),
+            indexes: all("index"),
+            checks: all("check"),
         })
     }
 }
@@ -208,7 +219,8 @@ pub(crate) fn kept_name(name: &str, term: Term, number: usize) -> String {
     format!("{head}{}", name.chars().take(room).collect::<String>()).trim_end().to_owned()
 }
 
-/// The clause of ALTER TABLE that keeps a column in the place of the one that drops it.
+/// The clause of ALTER TABLE that keeps a column in the place of the one that drops it. [`release`] gives those that go
+/// with it.
 ///
 /// # Errors
 /// Why it cannot be kept, as the end of a sentence that begins with its name.
@@ -232,13 +244,21 @@ pub(crate) fn keep_column(
     if table.foreign_keys.iter().any(|key| key.columns.contains(&column.id)) {
         return Err("is a part of a foreign key");
     }
+    if matches!(column.default, ColumnDefault::Expression { .. }) {
+        return Err("has an expression as its default, which the server would go on computing");
+    }
+    if may_be_misprinted(column) {
+        return Err("has a member or a default that SHOW CREATE TABLE may not print as it is");
+    }
     let no_default = !column.nullable && column.default == ColumnDefault::None;
     let fills = no_default || !matches!(column.default, ColumnDefault::None | ColumnDefault::Null);
     if fills && keys().any(|key| key.kind == KeyType::Unique) {
         return Err("is in a unique key, and rows that do not name it would all get the same value");
     }
-    let is_json = |text: &str| text.to_lowercase().starts_with("json_valid(");
-    if fills && !own_checks(table, column).into_iter().all(is_json) {
+    let json = format!("json_valid({})", column.name.to_lowercase());
+    let is_json = |text: &str| text.replace('`', "").to_lowercase() == json;
+    let passes = |text: &&str| is_json(text) || !fills && passes_null(text, &column.name, dialect);
+    if !own_checks(table, column).iter().all(passes) {
         return Err("has a check, and the value that rows get which do not name it may not pass");
     }
     let name = kept_name(&column.name, term, number);
@@ -249,6 +269,10 @@ pub(crate) fn keep_column(
         invisible: column.visibility == Visibility::Invisible,
         comment: column.comment.clone(),
         foreign_keys: Vec::new(),
+        indexes: keys().map(|one| key(table, one)).collect(),
+        checks: checks_of(table, column)
+            .map(|it| format!("CONSTRAINT {} CHECK ({})", quote_name(&it.name), it.text))
+            .collect(),
     };
     let default = if no_default {
         stand_in(column, !own_checks(table, column).is_empty()).ok_or("is of a type that has no default")?
@@ -261,6 +285,38 @@ pub(crate) fn keep_column(
     }
     let kept = Column { default, visibility: Visibility::Invisible, comment, ..column.clone() };
     Ok(format!("CHANGE COLUMN {} {}", quote_name(&column.name), under_name(table, &kept, &name, dialect)))
+}
+
+/// The checks that read a column and do not stand in its definition.
+fn checks_of<'t>(table: &'t Table, column: &Column) -> impl Iterator<Item = &'t Check> {
+    let id = column.id;
+    table.checks.iter().filter(move |check| check.column.is_none() && check.columns.contains(&id))
+}
+
+/// Whether a check is sure to pass where its column is NULL: it only compares the column, or its length, with constants.
+fn passes_null(check: &str, column: &str, dialect: Dialect) -> bool {
+    const WORDS: [&str; 8] = ["AND", "OR", "NOT", "BETWEEN", "IN", "LIKE", "CHAR_LENGTH", "OCTET_LENGTH"];
+    let parts = tokens(check, dialect);
+    let is_null_safe =
+        parts.windows(3).any(|three| three.iter().zip(b"<=>").all(|(token, sign)| token.is_punct(*sign)));
+    let mut names = parts.iter().filter(|token| token.is_name() || token.kind == TokenKind::Variable);
+    !is_null_safe
+        && names.all(|token| token.is_any(check, &WORDS) || same_name(&token.unquoted(check, dialect), column))
+}
+
+/// The clauses that leave a table with kept columns the indexes and checks that the real drop leaves. `kept` is the table
+/// after the statement without these clauses, `dropped` after the statement as it was written.
+pub(crate) fn release(kept: &Table, dropped: &Table, columns: &[&Column]) -> Vec<String> {
+    let holds_one = |one: &&Key| columns.iter().any(|column| one.has_column(column.id));
+    let (gone, shrunk): (Vec<&Key>, Vec<&Key>) =
+        kept.keys.iter().filter(holds_one).partition(|one| dropped.key(&one.name).is_none());
+    // An index that is added stands last, so those after one that shrinks are added again too. The server keeps what it has of them.
+    let first = dropped.keys.iter().position(|one| shrunk.iter().any(|other| same_name(&other.name, &one.name)));
+    let again = first.map_or(&[][..], |first| &dropped.keys[first..]);
+    let drops = gone.into_iter().chain(again).map(|one| format!("DROP KEY {}", quote_name(&one.name)));
+    let checks = columns.iter().flat_map(|column| checks_of(kept, column));
+    let checks = checks.map(|check| format!("DROP CONSTRAINT {}", quote_name(&check.name)));
+    drops.chain(again.iter().map(|one| format!("ADD {}", key(dropped, one)))).chain(checks).collect()
 }
 
 /// What rows get in a column without a default that they do not name: the moment where it is one, else what the server
@@ -310,6 +366,8 @@ pub(crate) fn keep_table(table: &Table, database: &str, term: Term, number: usiz
         invisible: false,
         comment: table.options.comment.clone(),
         foreign_keys: table.foreign_keys.iter().map(|key| foreign_key(table, key)).collect(),
+        indexes: Vec::new(),
+        checks: Vec::new(),
     };
     let keys: String =
         table.foreign_keys.iter().map(|key| format!("DROP FOREIGN KEY {}, ", quote_name(&key.name))).collect();
@@ -336,6 +394,39 @@ pub fn restored(kept: &Kept, table: &Table, name: Option<&str>, dialect: Dialect
     let visibility = if label.invisible { Visibility::Invisible } else { Visibility::Visible };
     let back = Column { visibility, comment: label.comment.clone(), ..column.clone() };
     Some(format!("{head} CHANGE COLUMN {} {}", quote_name(&column.name), under_name(table, &back, name, dialect)))
+}
+
+/// What gives a column its indexes back once it is restored: a statement, and the indexes that a person must add. An index
+/// waits for the last of its columns, and never takes the place of another one.
+pub(crate) fn indexes_again(
+    kept: &Kept,
+    table: &Table,
+    name: Option<&str>,
+    dialect: Dialect,
+) -> (Option<String>, Vec<String>) {
+    let Kept { database, label, .. } = kept;
+    let (mut clauses, mut left) = (Vec::new(), Vec::new());
+    for index in &label.indexes {
+        let statement = super::parse(&format!("ALTER TABLE t ADD {index}"), dialect);
+        let Some(Operation::AddKey(wanted)) = statement.operations().first().copied() else { continue };
+        let names = || wanted.parts.iter().map(|part| part.column.value.as_str());
+        let is_there = |column: &str| same_name(column, &label.name) || table.column(column).is_some();
+        let there = wanted.name.as_ref().and_then(|name| table.key(&name.value));
+        // What the drop has left of it has the other columns.
+        let is_rest = |rest: &Key| {
+            let has = rest.parts.iter().filter_map(|part| table.column_by_id(part.column));
+            let others = names().filter(|column| !same_name(column, &label.name));
+            rest.kind == wanted.key_type && has.map(|it| it.name.to_lowercase()).eq(others.map(str::to_lowercase))
+        };
+        if name.is_some() || !names().all(is_there) || !there.is_none_or(is_rest) {
+            left.push(index.clone());
+            continue;
+        }
+        clauses.extend(there.map(|rest| format!("DROP KEY {}", quote_name(&rest.name))));
+        clauses.push(format!("ADD {index}"));
+    }
+    let head = format!("ALTER TABLE {}.{}", quote_name(database), quote_name(&kept.table));
+    ((!clauses.is_empty()).then(|| format!("{head} {}", clauses.join(", "))), left)
 }
 
 /// The statement that gives a table the foreign keys back that it had; `None` where it had none.
@@ -402,6 +493,8 @@ mod tests {
             invisible: true,
             comment: "what = it is: kept. \n".to_owned(),
             foreign_keys: vec!["CONSTRAINT `x y` FOREIGN KEY (`a`) REFERENCES `p` (`id`)".to_owned(), "z".to_owned()],
+            indexes: vec!["KEY `a b` (`a`, `b`)".to_owned()],
+            checks: vec!["CONSTRAINT `c` CHECK (`a` <> '')".to_owned()],
         };
         let comment = label.to_string();
         assert!(!comment.contains(['\'', '"', '\\', '\n']), "{comment}");
@@ -424,6 +517,11 @@ mod tests {
             ("c INT, FOREIGN KEY (c) REFERENCES p (id)", "foreign key"),
             ("c INT NOT NULL UNIQUE", "unique key"),
             ("c INT NOT NULL CHECK (c > 5)", "check"),
+            ("c INT CHECK (c IS NOT NULL)", "check"),
+            ("c INT CHECK (c <=> 1)", "check"),
+            ("c INT CHECK (c > 0 AND id > 5)", "check"),
+            ("c INT DEFAULT (id + 1)", "expression"),
+            ("c ENUM('?') CHARACTER SET utf8mb4", "SHOW CREATE TABLE"),
             ("c GEOMETRY NOT NULL", "no default"),
         ] {
             let error = kept(definition).unwrap_err();
@@ -449,6 +547,8 @@ mod tests {
                 invisible: false,
                 comment: String::new(),
                 foreign_keys: Vec::new(),
+                indexes: Vec::new(),
+                checks: Vec::new(),
             };
             Kept { database: "d".to_owned(), table: table.to_owned(), column: column.map(ToOwned::to_owned), label }
         };

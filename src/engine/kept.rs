@@ -3,7 +3,7 @@
 use super::uses::{defined, first};
 use crate::cluster::{ClusterError, Connector, quote_name};
 use crate::ddl::model::ColumnDefault;
-use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, foreign_keys_again, restored};
+use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, foreign_keys_again, indexes_again, restored};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 
@@ -42,7 +42,7 @@ pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
 /// What is to run so that something comes back.
 #[derive(Clone, Debug)]
 pub struct Restoring {
-    /// The statement.
+    /// The statements.
     pub sql: String,
     /// What a person should know of its data, and what does not come back by itself.
     pub notes: Vec<String>,
@@ -76,7 +76,7 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
             .next(format!("schema restore {was} --as {wanted}_old")));
     }
     let statement = table.as_ref().and_then(|table| restored(kept, table, name, profile.settings.dialect));
-    let Some((sql, table)) = statement.zip(table) else {
+    let Some((mut sql, table)) = statement.zip(table) else {
         return Err(Failure::unobservable(format!(
             "The definition of `{today}` could not be read. Nothing was changed."
         )));
@@ -96,6 +96,20 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
                  removes it: ALTER TABLE {table} ALTER COLUMN {column} DROP DEFAULT"
             ));
         }
+    }
+    let (indexes, left) = indexes_again(kept, &table, name, profile.settings.dialect);
+    sql.extend(indexes.map(|indexes| format!(";\n{indexes}")));
+    if !left.is_empty() {
+        notes.push(format!(
+            "These indexes went with the drop and were not added again, because a name is taken or a column is missing: {}",
+            left.join("; ")
+        ));
+    }
+    for check in &kept.label.checks {
+        notes.push(format!(
+            "A check went with the drop. Once all rows and all writes pass it, this adds it: ALTER TABLE {} ADD {check}",
+            today.quoted()
+        ));
     }
     if let Some(sql) = foreign_keys_again(kept, name) {
         notes.push(format!(

@@ -1,14 +1,16 @@
 //! Statements that drop columns or tables become statements that keep them, where that can be.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
 
 use super::draft::Apart;
 use super::facts::{TableFacts, TableName};
 use super::{Draft, Keeps};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
-use crate::ddl::model::{Applied, Catalog};
-use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse};
-use crate::sql::{Dialect, spliced};
+use crate::ddl::model::{Applied, Catalog, Column, Table};
+use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse, release};
+use crate::sql::{Dialect, quote_name, spliced};
 
 impl Keeps {
     /// What a statement keeps.
@@ -63,7 +65,15 @@ impl Keeping {
 /// statement, `facts` what the nodes say.
 pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, TableFacts>, term: Term) -> Keeping {
     let dialect = before.settings.dialect;
-    let mut keeper = Keeper { catalog: before.clone(), facts, term, dialect, number: 0, gone: BTreeSet::new() };
+    let mut keeper = Keeper {
+        catalog: before.clone(),
+        facts,
+        term,
+        dialect,
+        number: 0,
+        gone: BTreeSet::new(),
+        triggered: BTreeSet::new(),
+    };
     let mut keeping = Keeping::default();
     for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
         let tree = parse(&draft.sql, dialect);
@@ -88,6 +98,9 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
                 keeping.why_not.insert(written, why.join(" "));
             }
         }
+        if tree.kind == Kind::CreateTrigger {
+            keeper.triggered.extend(draft.mentions.iter().cloned());
+        }
         keeper.catalog.apply(&tree, &draft.sql, draft.database.as_deref());
     }
     keeping
@@ -101,6 +114,8 @@ struct Keeper<'a> {
     number: usize,
     /// The tables that were dropped so far.
     gone: BTreeSet<TableName>,
+    /// The tables that have got a trigger so far.
+    triggered: BTreeSet<TableName>,
 }
 
 impl Keeper<'_> {
@@ -112,7 +127,7 @@ impl Keeper<'_> {
             why.push("the definition of the table is not known.".to_owned());
             return None;
         };
-        let mut edits = Vec::new();
+        let (mut edits, mut kept) = (Vec::new(), Vec::new());
         for clause in &alter.clauses {
             let Operation::DropColumn { name, .. } = &clause.operation else { continue };
             let is_lost = draft.destroys.iter().any(|(loss, _)| match &loss.lost {
@@ -129,11 +144,46 @@ impl Keeper<'_> {
             }
             self.number += 1;
             match keep_column(&table, column, self.term, self.number, self.dialect) {
-                Ok(keeps) => edits.push((clause.span.range(), keeps)),
+                Ok(keeps) => {
+                    edits.push((clause.span.range(), keeps));
+                    kept.push(column);
+                }
                 Err(reason) => why.push(format!("column `{}` {reason}.", column.name)),
             }
         }
-        (!edits.is_empty()).then(|| vec![spliced(&draft.sql, edits)])
+        if edits.is_empty() {
+            return None;
+        }
+        let sql = self.as_after_drop(draft, &table, edits, &kept);
+        if sql.is_none() {
+            why.push("the table's indexes and checks would not be those that the drop leaves.".to_owned());
+        }
+        sql.map(|sql| vec![sql])
+    }
+
+    /// The statement with these edits, and with what else the drop does to indexes and checks. `None` unless it leaves the
+    /// same table as the drop but for the kept columns.
+    fn as_after_drop(
+        &self,
+        draft: &Draft,
+        table: &Arc<Table>,
+        mut edits: Vec<(Range<usize>, String)>,
+        kept: &[&Column],
+    ) -> Option<String> {
+        let run = |table: &Arc<Table>, sql: &str| {
+            let mut catalog = Catalog::of(Arc::clone(table), self.catalog.settings.clone());
+            catalog.apply(&parse(sql, self.dialect), sql, draft.database.as_deref()).after
+        };
+        let dropped = run(table, &draft.sql)?;
+        let more = release(&*run(table, &spliced(&draft.sql, edits.clone()))?, &dropped, kept);
+        edits.last_mut()?.1.extend(more.iter().map(|clause| format!(", {clause}")));
+        let sql = spliced(&draft.sql, edits);
+        let after = run(table, &sql)?;
+        let hidden =
+            kept.iter().map(|column| Some(format!("DROP {}", quote_name(&after.column_by_id(column.id)?.name))));
+        let name = TableName::new(after.database.as_deref()?, &after.name).quoted();
+        let purged = run(&after, &format!("ALTER TABLE {name} {}", hidden.collect::<Option<Vec<_>>>()?.join(", ")))?;
+        purged.same_definition(&dropped).then_some(sql)
     }
 
     /// A statement for each table that is kept, and one that drops the others.
@@ -181,7 +231,9 @@ impl Keeper<'_> {
             return Some(Err("is not known well enough"));
         }
         let facts = self.facts.get(today);
-        if facts.is_some_and(|facts| !facts.triggers.is_empty()) {
+        if facts.is_some_and(|facts| !facts.triggers.is_empty())
+            || [name, today].iter().any(|it| self.triggered.contains(it))
+        {
             return Some(Err("has triggers, whose names would stay taken"));
         }
         if self.is_referred_to(name, facts) {

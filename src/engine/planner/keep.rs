@@ -42,6 +42,19 @@ pub(super) async fn kept(
         for draft in &drafts {
             let number = draft.part_of.written;
             if !keeping.instead.contains_key(&number) {
+                // A kept column still takes room in each row, and its table differs from one that never had it.
+                let is_refused = |draft: &Draft, by_server: bool| by_server || !draft.problems.is_empty();
+                let now = is_refused(draft, shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some()));
+                let mut as_written = written.iter().filter(|one| one.part_of.written == number);
+                if now && !as_written.any(|one| is_refused(one, refused(&one))) {
+                    let shares = |one: &&Draft| one.tables.iter().any(|table| draft.tables.contains(table));
+                    let mut before = drafts.iter().rev().filter(|one| one.index < draft.index).filter(shares);
+                    if let Some(one) = before.find(|one| keeping.instead.contains_key(&one.part_of.written)) {
+                        keeping
+                            .give_up(one.part_of.written, format!("the server would then refuse statement {number}."));
+                        settled = false;
+                    }
+                }
                 continue;
             }
             let algorithm =
