@@ -4,8 +4,11 @@
 //! The second one swaps the names of both columns. A trigger that fills one from the other stays valid through it, so no write is lost
 //! between the two (tried on 10.11.19; `tests/live/new_column.rs` holds it).
 
-use super::ast::{BaseType, Body, Operation, Statement};
+use super::ast::{AlterTable, BaseType, Body, Operation, Statement};
 use super::compat::render::{definition, own_checks, qualified};
+use super::conversion::{
+    Conversion, conversion, depends_on_zone, lenient, may_be_misprinted, mode_words, stored, unlisted_mode,
+};
 use super::model::{Applied, Catalog, Column, ColumnDefault, Table, Visibility};
 use super::{Moves, ServerProfile, SplitPart};
 use crate::sql::{quote_name as quote, quote_text};
@@ -16,32 +19,60 @@ pub(crate) const NEW_COLUMN_PREFIX: &str = "galera_schema_new_";
 /// What makes columns of another type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewColumns {
-    /// The name of each column, and of the hidden one beside it.
-    pub columns: Vec<(String, String)>,
+    /// The columns that change.
+    pub columns: Vec<Shadowed>,
     /// Adds the hidden columns.
     pub add: String,
     /// Fills them in the rows in which they hold something else than the old ones.
     pub fill: String,
+    /// The condition for rows in which they do not hold what ALTER TABLE would make of the old ones.
+    pub stale: String,
     /// Swaps the names: the hidden columns are the old ones then.
     pub swap: String,
     /// Drops the hidden columns.
     pub drop: String,
 }
 
-/// What does the same as `statement` by new columns. `None` where it does more than give columns another type, where keys or anything
-/// else of the table rests on them, or where one of the three statements would work on rows.
-pub(crate) fn new_columns(statement: &Statement, applied: &Applied, profile: &ServerProfile) -> Option<NewColumns> {
+/// A column, and the hidden one beside it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shadowed {
+    /// Its name.
+    pub name: String,
+    /// The name of the hidden one.
+    pub hidden: String,
+    /// What a trigger assigns to the hidden one.
+    pub assigned: String,
+    /// The session's time zone decides on what that stores.
+    pub zoned: bool,
+    /// The condition for rows that only ALTER TABLE itself is known to convert.
+    pub irregular: Option<String>,
+}
+
+/// What does the same as `statement` by shadow columns, or why they will not do, as a part of a sentence. `None` where it
+/// redefines no column of a table that is known.
+pub(crate) fn new_columns(
+    statement: &Statement,
+    applied: &Applied,
+    profile: &ServerProfile,
+) -> Option<Result<NewColumns, String>> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
-    if alter.ignore
-        || alter.online
-        || !statement.set_statement.is_empty()
-        || !applied.problems.is_empty()
-        || before.incomplete
-        || !before.is_innodb()
-    {
+    let pairs = after.columns.iter().filter_map(|new| Some((before.column_by_id(new.id)?, new)));
+    let changed: Vec<_> = pairs.filter(|(old, new)| definition(before, old) != definition(after, new)).collect();
+    if changed.is_empty() || !applied.problems.is_empty() {
         return None;
     }
+    let objection = against_statement(statement, alter, before, profile)
+        .or_else(|| changed.iter().find_map(|(old, new)| against_column((before, old), (after, new))));
+    Some(objection.map_or_else(|| shadowed(before, after, &changed, profile), Err))
+}
+
+fn against_statement(
+    statement: &Statement,
+    alter: &AlterTable,
+    table: &Table,
+    profile: &ServerProfile,
+) -> Option<String> {
     let of_columns = |operation: &Operation| {
         use Operation as O;
         matches!(
@@ -49,107 +80,135 @@ pub(crate) fn new_columns(statement: &Statement, applied: &Applied, profile: &Se
             O::ModifyColumn { .. } | O::ChangeColumn { .. } | O::ConvertCharset { .. } | O::Algorithm(_) | O::Lock(_)
         )
     };
-    if !alter.operations().all(of_columns) {
-        return None;
-    }
-    let changes = |new: &Column| {
-        let old = before.column_by_id(new.id)?;
-        (definition(before, old) != definition(after, new)).then_some((old, new.clone()))
+    let why = if !alter.operations().all(of_columns) {
+        "the statement does more than change columns. Send its other clauses as a statement of their own"
+    } else if alter.ignore || alter.online || !statement.set_statement.is_empty() {
+        "the statement has IGNORE, ONLINE or SET STATEMENT"
+    } else if table.incomplete {
+        "the table's definition is not wholly understood"
+    } else if !table.is_innodb() || table.versioning.is_some() {
+        "the table is no InnoDB table, or keeps its history"
+    } else {
+        return unlisted_mode(&profile.sql_mode)
+            .map(|mode| format!("its values are not known under the sql_mode {mode}"));
     };
-    let changed: Vec<(&Column, Column)> = after.columns.iter().filter_map(changes).collect();
-    // The triggers name it, before and after.
-    let keeps_name = |(old, new): &(&Column, Column)| old.name == new.name;
-    let free = |(old, new): &(&Column, Column)| is_free(before, old) && is_free(after, new);
-    if changed.is_empty() || !changed.iter().all(|pair| keeps_name(pair) && free(pair) && is_alike(pair.0, &pair.1)) {
-        return None;
-    }
+    Some(why.to_owned())
+}
+
+fn against_column((before, old): (&Table, &Column), (after, new): (&Table, &Column)) -> Option<String> {
+    let why = if old.name != new.name {
+        // The triggers name it, before and after.
+        "gets another name. Rename it in a statement of its own"
+    } else if may_be_misprinted(old) {
+        "has a member or a default that SHOW CREATE TABLE may not print as it is"
+    } else {
+        bound(before, old).or_else(|| bound(after, new)).or_else(|| unlike(old, new))?
+    };
+    Some(format!("`{}` {why}", old.name))
+}
+
+fn shadowed(
+    before: &Table,
+    after: &Table,
+    changed: &[(&Column, &Column)],
+    profile: &ServerProfile,
+) -> Result<NewColumns, String> {
+    // A mode that comes from a variable may be strict, and then a value that does not fit must be an error.
+    let is_lenient = profile.known_strict() == Some(false) && mode_words(&profile.sql_mode).is_some();
     let (mut columns, mut add, mut fill, mut stale) = (vec![], vec![], vec![], vec![]);
     let (mut swap, mut drop) = (vec![], vec![]);
     for (number, (old, new)) in changed.iter().enumerate() {
         let name = format!("{NEW_COLUMN_PREFIX}{}", number + 1);
         let (shown, hidden) = (quote(&old.name), quote(&name));
-        add.push(format!("ADD COLUMN {} AFTER {shown}", definition(after, &hide(new, &name)?)));
-        fill.push(format!("{hidden} = {shown}"));
-        let bytes = |name: &str| match old.data_type.base.has_charset() && new.data_type.base.has_charset() {
-            true => format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)"),
-            false => format!("CAST({name} AS BINARY)"),
+        let (from, to) = (&old.data_type, &new.data_type);
+        let convert = |column: &str| match lenient(from, to, column).filter(|_| is_lenient) {
+            Some(value) => Ok(Conversion { value, assignable: false, irregular: None }),
+            None => conversion(from, to, column).ok_or_else(|| {
+                format!("only ALTER TABLE itself is known to convert `{}` from {from} to {to}", old.name)
+            }),
         };
-        stale.push(format!("NOT ({} <=> {})", bytes(&hidden), bytes(&shown)));
+        let assigned = |column: String| convert(&column).map(|it| if it.assignable { column } else { it.value });
+        let Conversion { value, irregular, .. } = convert(&shown)?;
+        add.push(format!("ADD COLUMN {} AFTER {shown}", definition(after, &hide(new, &name)?)));
+        fill.push(format!("{hidden} = {}", assigned(shown.clone())?));
+        stale.push(format!("NOT (CAST({} AS BINARY) <=> CAST({value} AS BINARY))", stored(to, &hidden)));
         swap.push(format!("CHANGE COLUMN {shown} {}", definition(before, &hide(old, &name)?)));
         swap.push(format!("CHANGE COLUMN {hidden} {}", definition(after, new)));
         drop.push(format!("DROP COLUMN IF EXISTS {hidden}"));
-        columns.push((old.name.clone(), name));
+        columns.push(Shadowed {
+            name: old.name.clone(),
+            hidden: name,
+            assigned: assigned(format!("NEW.{shown}"))?,
+            zoned: depends_on_zone(from, to),
+            irregular,
+        });
     }
     // ALTER TABLE does not touch them, and neither may the UPDATE.
     let touched = before.columns.iter().filter(|column| column.on_update_now);
     fill.extend(touched.map(|column| format!("{0} = {0}", quote(&column.name))));
-    if (&before.options.charset, &before.options.collation) != (&after.options.charset, &after.options.collation) {
-        let (charset, collation) = (after.options.charset.as_ref()?, after.options.collation.as_ref()?);
+    let defaults = |table: &Table| table.options.charset.clone().zip(table.options.collation.clone());
+    if let Some((charset, collation)) = defaults(after).filter(|_| defaults(before) != defaults(after)) {
         swap.push(format!("DEFAULT CHARACTER SET {charset} COLLATE {collation}"));
     }
     let table = qualified(before.database.as_deref(), &before.name);
     // The server refuses it then, should it see more work in it.
     let alter = |clauses: Vec<String>| format!("ALTER TABLE {table} {}, ALGORITHM=INSTANT", clauses.join(", "));
+    let stale = stale.join(" OR ");
     let found = NewColumns {
         columns,
         add: alter(add),
-        fill: format!("UPDATE {table} SET {} WHERE {}", fill.join(", "), stale.join(" OR ")),
+        fill: format!("UPDATE {table} SET {} WHERE {stale}", fill.join(", ")),
+        stale,
         swap: alter(swap),
         drop: alter(drop),
     };
-    ends_alike([&found.add, &found.swap, &found.drop], before, after, profile).then_some(found)
+    ends_alike([&found.add, &found.swap, &found.drop], before, after, profile)?;
+    Ok(found)
 }
 
-/// Whether the statements change definitions only, and leave the table that is wanted.
-fn ends_alike(texts: [&String; 3], before: &Table, after: &Table, profile: &ServerProfile) -> bool {
+/// Sees that the statements change definitions only, and leave the table that is wanted.
+fn ends_alike(texts: [&String; 3], before: &Table, after: &Table, profile: &ServerProfile) -> Result<(), String> {
     let mut catalog = Catalog::of(before.clone(), profile.settings.clone());
     let mut end = None;
-    for sql in texts {
+    for (sql, verb) in texts.into_iter().zip(["add", "rename", "drop"]) {
         match SplitPart::run(sql.clone(), &mut catalog, before.database.as_deref(), profile) {
             Some(part) if part.judgement.moves == Moves::Nothing => end = part.applied.after,
-            _ => return false,
+            _ => return Err(format!("the server cannot {verb} a column of this table instantly")),
         }
     }
-    end.is_some_and(|end| end.same_definition(after))
+    match end.is_some_and(|end| end.same_definition(after)) {
+        true => Ok(()),
+        false => Err("the statement also moves a column, or changes more than columns".to_owned()),
+    }
 }
 
-/// Whether a column stands for itself, and its values become those of another type in an assignment as they do in ALTER TABLE.
-fn is_free(table: &Table, column: &Column) -> bool {
-    use BaseType as T;
-    let base = &column.data_type.base;
-    // A TIMESTAMP depends on the session's time zone.
-    let plain = base.is_integer()
-        || base.is_text_or_blob()
-        || matches!(
-            base,
-            T::Decimal | T::Char | T::VarChar | T::Binary | T::VarBinary | T::Enum | T::Set | T::Date | T::DateTime
-        );
-    // Zeros before a number are written by ALTER TABLE only.
-    let plain = plain
-        && !column.data_type.zerofill
-        && column.generated.is_none()
-        && !column.auto_increment
-        && !column.on_update_now;
-    let default = matches!(column.default, ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_));
-    let keyed = table.keys.iter().any(|key| key.has_column(column.id))
-        || table.foreign_keys.iter().any(|key| key.columns.contains(&column.id));
+/// What of the table rests on a column, or is special about it, so that no other column can take its place.
+fn bound(table: &Table, column: &Column) -> Option<&'static str> {
     let read = table.checks.iter().any(|check| check.columns.contains(&column.id))
         || table.columns.iter().any(|other| {
             let default = matches!(&other.default, ColumnDefault::Expression { columns, .. }
                 if columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name)));
             default || other.generated.as_ref().is_some_and(|it| it.columns.contains(&column.id))
         });
-    plain
-        && default
-        && !keyed
-        && !read
-        && own_checks(table, column).is_empty()
-        && column.visibility == Visibility::Visible
+    let computed = matches!(column.default, ColumnDefault::Expression { .. });
+    Some(if table.foreign_keys.iter().any(|key| key.columns.contains(&column.id)) {
+        "is a part of a foreign key"
+    } else if table.keys.iter().any(|key| key.has_column(column.id)) {
+        "is a part of an index"
+    } else if read || !own_checks(table, column).is_empty() {
+        "is read by a check, a generated column or a default"
+    } else if column.generated.is_some() || column.auto_increment || column.on_update_now || computed {
+        "gets values that the server computes"
+    } else if column.visibility != Visibility::Visible {
+        "is invisible"
+    } else {
+        return None;
+    })
 }
 
-/// Whether a client may leave the column out whichever of the two types it has, and whether the same text is the same value of
-/// both: a number becomes the member of an ENUM that has this place.
-fn is_alike(old: &Column, new: &Column) -> bool {
+/// Why a client's write would not do for both columns. It may leave the column out whichever of the two types it has, and the
+/// same text must be the same value of both: a number becomes the member of an ENUM that has this place.
+fn unlike(old: &Column, new: &Column) -> Option<&'static str> {
     let by_place = |column: &Column| matches!(column.data_type.base, BaseType::Enum | BaseType::Set);
     let number = |column: &Column| column.data_type.base.is_numeric();
     let mixed = by_place(old) && number(new) || number(old) && by_place(new);
@@ -160,26 +219,44 @@ fn is_alike(old: &Column, new: &Column) -> bool {
         ColumnDefault::Literal(text) => column.data_type.members.iter().any(|member| quote_text(member) == *text),
         _ => false,
     };
+    // The server prints the 0 of an INT as 0.00 of a DECIMAL, and as '0' of a VARCHAR.
+    let amount = |column: &Column| match &column.default {
+        ColumnDefault::Literal(text) if !by_place(column) => text.trim_matches('\'').parse::<f64>().ok(),
+        _ => None,
+    };
     let defaults = old.default == new.default
         || has_none(old) && has_none(new)
+        || amount(old).is_some() && amount(old) == amount(new)
         || takes(old, &new.default) && takes(new, &old.default);
-    defaults && (new.nullable || !old.nullable) && !mixed
+    if mixed {
+        Some("changes between a number and members, and a client's 1 would mean two things")
+    } else if old.nullable && !new.nullable {
+        Some("becomes NOT NULL. Change its type first, and make it NOT NULL in a second statement")
+    } else {
+        (!defaults).then_some("gets another default. Change its type first, and its default in a second statement")
+    }
 }
 
-/// The column under another name, invisible unless a query names it. Such a column needs a default.
-fn hide(column: &Column, name: &str) -> Option<Column> {
+/// The column under another name, invisible unless a query names it. Such a column needs a default, which the backfill and the
+/// triggers overwrite.
+fn hide(column: &Column, name: &str) -> Result<Column, String> {
+    use BaseType as T;
     let mut hidden = Column { name: name.to_owned(), visibility: Visibility::Invisible, ..column.clone() };
-    if !column.nullable && column.default == ColumnDefault::None {
-        let base = &column.data_type.base;
-        let implied = match column.data_type.members.first() {
-            Some(first) if *base == BaseType::Enum => quote_text(first),
-            _ if base.is_numeric() => "0".to_owned(),
-            _ if matches!(base, BaseType::Date | BaseType::DateTime) => return None,
-            _ => "''".to_owned(),
+    let needs_one = !column.nullable && column.default == ColumnDefault::None;
+    // Each node would read the clock for a DATETIME, and a literal for a TIMESTAMP, in its own time zone.
+    if needs_one && column.data_type.base == T::Timestamp {
+        hidden.default = ColumnDefault::Now;
+    } else if needs_one || column.default == ColumnDefault::Now && column.data_type.base != T::Timestamp {
+        let implied = match (&column.data_type.base, column.data_type.members.first()) {
+            (T::Enum, Some(first)) => quote_text(first),
+            (base, _) if base.is_numeric() || matches!(base, T::Bit | T::Year | T::Time) => "0".to_owned(),
+            (T::Date | T::DateTime, _) => "'2000-01-01'".to_owned(),
+            (base, _) if base.is_text_or_blob() || base.is_sized_string() || *base == T::Set => "''".to_owned(),
+            _ => return Err(format!("`{}` is NOT NULL and has no default", column.name)),
         };
         hidden.default = ColumnDefault::Literal(implied);
     }
-    Some(hidden)
+    Ok(hidden)
 }
 
 #[cfg(test)]
@@ -196,13 +273,13 @@ mod tests {
         let sql = format!("ALTER TABLE d.t {clauses}");
         let statement = crate::ddl::parse(&sql, profile.settings.dialect);
         let applied = catalog.run(&statement, &sql, None, &profile);
-        new_columns(&statement, &applied, &profile)
+        new_columns(&statement, &applied, &profile)?.ok()
     }
 
     #[test]
     fn names_are_swapped_and_the_old_column_goes() {
         let found = made(TABLE, "MODIFY s ENUM('a','x','b') NOT NULL COMMENT 'why'").unwrap();
-        assert_eq!(found.columns, [("s".to_owned(), "galera_schema_new_1".to_owned())]);
+        assert_eq!((&*found.columns[0].hidden, &*found.columns[0].assigned), ("galera_schema_new_1", "NEW.`s`"));
         let kind = "CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci NOT NULL";
         assert_eq!(
             [&*found.add, &*found.fill, &*found.swap, &*found.drop],
@@ -211,8 +288,9 @@ mod tests {
                     "ALTER TABLE `d`.`t` ADD COLUMN `galera_schema_new_1` enum('a','x','b') {kind} DEFAULT 'a' INVISIBLE COMMENT 'why' \
                      AFTER `s`, ALGORITHM=INSTANT"
                 ),
-                "UPDATE `d`.`t` SET `galera_schema_new_1` = `s`, `at` = `at` WHERE NOT (CAST(CONVERT(`galera_schema_new_1` USING utf8mb4) AS \
-                 BINARY) <=> CAST(CONVERT(`s` USING utf8mb4) AS BINARY))",
+                "UPDATE `d`.`t` SET `galera_schema_new_1` = `s`, `at` = `at` WHERE NOT (CAST(CAST(`galera_schema_new_1` AS UNSIGNED) AS \
+                 BINARY) <=> CAST(IF(`s` IS NULL, NULL, FIELD(RTRIM(CONVERT(`s` USING utf8mb4) COLLATE utf8mb4_general_ci), 'a', 'x', \
+                 'b')) AS BINARY))",
                 &*format!(
                     "ALTER TABLE `d`.`t` CHANGE COLUMN `s` `galera_schema_new_1` enum('a','b') {kind} DEFAULT 'a' INVISIBLE, CHANGE COLUMN \
                      `galera_schema_new_1` `s` enum('a','x','b') {kind} COMMENT 'why', ALGORITHM=INSTANT"
@@ -230,8 +308,8 @@ mod tests {
             ("MODIFY k VARCHAR(9)", false),
             ("MODIFY n VARCHAR(9)", false),
             ("MODIFY id BIGINT", false),
-            ("MODIFY z VARCHAR(20)", false),
-            ("MODIFY v TIMESTAMP", false),
+            ("MODIFY z VARCHAR(20)", true),
+            ("MODIFY v TIMESTAMP NULL", true),
             ("MODIFY s INT NOT NULL", false),
             ("MODIFY v INT NOT NULL", false),
             ("MODIFY v INT DEFAULT 5", false),

@@ -1,7 +1,7 @@
 //! What else would be possible when neither TOI nor RSU is: a copy of the table, or the same goal in steps that are
 //! each safe.
 
-use super::{COPY_TOOL, TableCopy};
+use super::{COPY_TOOL, Draft, Override, Situation, Strategy, TableCopy};
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Judgement, Moves, Reason};
 
@@ -28,16 +28,43 @@ pub fn alternatives(
     if let Some(copy) = copy {
         let accepts: Vec<String> =
             copy.conditions().into_iter().map(|condition| format!(" --accept {}", condition.code)).collect();
-        // By hand nobody would count the rows that a new unique key has dropped.
-        let by_hand = if copy.adds_unique { String::new() } else { format!(", or by hand: {}", copy.command()) };
         found.push(Reason::new(
             COPY_TOOL,
             format!(
                 "Copy the table in chunks with triggers. That takes long and slows writes to the table, but causes no \
-                 long stall: --method pt-osc{}{by_hand}",
+                 long stall: --method pt-osc{}",
                 accepts.concat(),
             ),
         ));
+    }
+    found
+}
+
+/// Why neither a shadow column nor a table copy runs a change of columns that is refused.
+pub(super) fn why_not_online(draft: &Draft, situation: &Situation<'_>) -> Vec<Reason> {
+    if situation.wanted != Override::Auto || draft.new_column.is_none() && draft.no_shadow.is_none() {
+        return Vec::new();
+    }
+    let facts = draft.tables.first().and_then(|table| situation.sizes.get(table));
+    let has_triggers = facts.is_some_and(|facts| !facts.triggers.is_empty());
+    let mut found = Vec::new();
+    if situation.policy.allows(Strategy::NewColumn) {
+        let triggers = has_triggers.then(|| "the backfill would run the table's triggers for each row".to_owned());
+        let unguardable = situation.unguardable.get(&draft.index).map(|it| format!("it needs triggers. {}", it.text));
+        let why = draft.no_shadow.clone().or(triggers).or(unguardable);
+        let said = |why: String| format!("A shadow column will not do: {}.", why.trim_end_matches('.'));
+        found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
+    }
+    if situation.policy.allows(Strategy::PtOsc) {
+        let why = match &draft.copy {
+            Some(Err(objections)) => Some(objections.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(" ")),
+            _ if has_triggers => Some("The copy would not have the table's triggers.".to_owned()),
+            _ if facts.is_some_and(|facts| !facts.referred_by.is_empty()) => {
+                Some("Foreign keys refer to the table, and would follow the old one.".to_owned())
+            }
+            _ => None,
+        };
+        found.extend(why.map(|why| Reason::new("no-table-copy", format!("A table copy will not do. {why}"))));
     }
     found
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod copy;
 mod new_column;
+pub(super) mod proof;
 pub(super) mod pt_osc;
 pub(super) mod rows;
 pub(super) mod rsu;

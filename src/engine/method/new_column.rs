@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::proof::rows_in_the_way;
 use super::{rows, toi};
 use crate::cluster::ClusterError;
 use crate::engine::context::{Context, answer, failed};
@@ -60,6 +61,9 @@ impl<'a> NewColumn<'a> {
                     format!("The trigger `{trigger}` of {} would run for each row that is filled.", change.table);
                 return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
+            if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {
+                return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+            }
             rows::forget_mark(cx, statement.index).await?;
             match toi::send_quietly(cx, statement.index, change.add.clone(), before).await {
                 Answer::Done => {}
@@ -88,7 +92,9 @@ impl<'a> NewColumn<'a> {
             // What other nodes have written without the triggers is here then.
             cx.observer(0).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             if rows::until_few(cx, &again, statement).await? == 0 {
-                return Ok(Answer::Done);
+                // An UPDATE that stores a wrong value again changes no row either.
+                let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
+                return Ok(found.map_or(Answer::Done, |text| Answer::Failed(failed(text))));
             }
         }
         let text = format!(

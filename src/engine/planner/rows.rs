@@ -4,12 +4,13 @@ use std::time::Instant;
 
 use futures_util::stream::{self, StreamExt as _};
 
+use super::super::method::proof::samples;
 use super::super::trial;
 use super::Choices;
 use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
-use crate::plan::{DataCheck, Draft, ROWS_UNCHECKED, beyond_reading};
+use crate::plan::{COPY_TOOL, DataCheck, Draft, Plan, ROWS_UNCHECKED, Values, beyond_reading};
 
 /// What is found against a roll only.
 const MISFIT: &str = "rows-misfit";
@@ -66,6 +67,43 @@ pub(super) async fn ask(
     (found, misfit)
 }
 
+/// Takes the shadow column and the table copy from the drafts whose rows they might not convert as ALTER TABLE does. Only
+/// statements for which `plan` has chosen one of them are asked. Returns whether the plan must be built again.
+///
+/// What cannot be asked today, or not in time, the run asks before it begins the statement.
+pub(super) async fn rule_out_copies(
+    connector: &Connector,
+    node: &Node,
+    plan: &Plan,
+    drafts: &mut [Draft],
+    wish: &Choices<'_>,
+) -> bool {
+    let mut ruled_out = false;
+    for (planned, draft) in plan.statements.iter().zip(drafts) {
+        let checks = match (&planned.new_column, draft.rows_met.today.as_deref().zip(draft.after.as_deref())) {
+            (_, None) => continue,
+            (Some(shadow), _) => shadow.irregular.clone(),
+            (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
+            _ => continue,
+        };
+        let end = Instant::now() + wish.check_timeout;
+        for check in checks {
+            let rows = question(connector, node, &check.sql, (draft, Some(&draft.session)), end).await;
+            let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
+            let found = format!("{}, such as {}", check.what, samples(&rows));
+            let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
+            draft.copy = Some(Err(vec![Reason::new("copy-values", text)]));
+            draft.alternatives.retain(|other| other.code != COPY_TOOL);
+            if draft.new_column.take().is_some() {
+                draft.no_shadow = Some(format!("there are {found}"));
+            }
+            ruled_out = true;
+            break;
+        }
+    }
+    ruled_out
+}
+
 /// Puts one question, in a session of the user's settings where they decide what it means.
 async fn question(
     connector: &Connector,
@@ -98,19 +136,8 @@ fn cannot_cross(guard: &str) -> Reason {
 }
 
 fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
-    let samples: Vec<String> = rows
-        .iter()
-        .map(|row| {
-            let values = (0..row.width()).map(|column| match row.get::<Option<String>>(column) {
-                Ok(Some(value)) => value.chars().take(40).collect(),
-                Ok(None) => "NULL".to_owned(),
-                Err(_) => "(not text)".to_owned(),
-            });
-            format!("({})", values.collect::<Vec<String>>().join(", "))
-        })
-        .collect();
     let text =
-        format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples.join(", "), check.all);
+        format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples(rows), check.all);
     Reason::new(format!("rows-{}", check.code), text)
 }
 

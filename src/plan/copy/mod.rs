@@ -5,11 +5,21 @@
 //! Read from the tool's source, 3.2.1: it copies with `INSERT IGNORE`, so what a key, a foreign key or a type does not
 //! take is left out or cut without an error; it finds renames with a pattern; it renames every constraint of the copy.
 
+mod session;
+mod values;
+
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
+
+pub(crate) use session::against_mode;
+pub(super) use session::time_zone;
+pub(crate) use values::Values;
+pub(super) use values::irregular_values;
 
 use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
-use crate::ddl::{Condition, Reason};
+use crate::ddl::{Condition, Reason, ServerProfile};
 use crate::sql::quote_name as quote;
 
 /// The tool's name, as it is looked for in PATH.
@@ -50,6 +60,7 @@ pub(crate) fn table_copy(
     database: Option<&str>,
     session: &[String],
     applied: &Applied,
+    profile: &ServerProfile,
 ) -> Option<Result<TableCopy, Vec<Reason>>> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let mut objections: Vec<Reason> = Vec::new();
@@ -63,8 +74,10 @@ pub(crate) fn table_copy(
     if !is_plain(database) || !is_plain(table) {
         object("copy-name", "The tool's own notation takes names of letters, digits, `_` and `-` only.");
     }
-    if !session.is_empty() || !statement.set_statement.is_empty() {
-        object("copy-clause", "The tool's own session would not have this SET. Leave it out.");
+    let values =
+        applied.before.as_deref().zip(applied.after.as_deref()).map(|(before, after)| Values { before, after });
+    for why in session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone)) {
+        object("copy-clause", &why);
     }
     if alter.ignore {
         object("copy-clause", "IGNORE drops rows that violate a key; no copy is compared with such a table.");
@@ -88,6 +101,9 @@ pub(crate) fn table_copy(
         (Some(before), Some(after)) if !before.incomplete && !after.incomplete => {
             for why in of_tables(before, after) {
                 object("copy-table", why);
+            }
+            for why in (Values { before, after }).objections() {
+                object("copy-values", &why);
             }
         }
         _ => object("missing-fact", "The table's definition is not known, so at worst it has no key to copy it by."),
@@ -132,8 +148,9 @@ impl TableCopy {
     }
 
     /// Everything that the tool is given besides the way to log in. `load` is how many threads may run on the node
-    /// before it waits; at four times as many it gives up.
-    pub fn arguments(&self, new_table: &str, load: u64) -> Vec<String> {
+    /// before it waits; at four times as many it gives up. `settings` are more variables of its session, as `name=value`.
+    pub fn arguments(&self, new_table: &str, load: u64, settings: &[String]) -> Vec<String> {
+        let settings: String = settings.iter().map(|setting| format!(",{}", setting.replace(',', r"\,"))).collect();
         let mut arguments: Vec<String> = [
             // What stands in configuration files of the toolkit must not change what is done here; this goes first.
             "--config",
@@ -158,7 +175,9 @@ impl TableCopy {
             "--tries",
             "copy_rows:1000:0.1",
             "--set-vars",
-            "lock_wait_timeout=5,max_statement_time=0",
+            &format!("lock_wait_timeout=5,max_statement_time=0{settings}"),
+            // It finds renames and keys by patterns, also in comments. The plan has read the clauses.
+            "--no-check-alter",
             "--progress",
             "time,1",
         ]
@@ -174,7 +193,7 @@ impl TableCopy {
         arguments
     }
 
-    /// The command that does the same, swap included, for a person who runs it by hand.
+    /// What stands for the copy in a plan. Run by hand, it would compare no values.
     pub fn command(&self) -> String {
         let unique = if self.adds_unique { "--no-check-unique-key-change " } else { "" };
         format!(
@@ -196,20 +215,22 @@ impl TableCopy {
         ["ins", "upd", "del"].map(|event| format!("{prefix}_{event}"))
     }
 
+    /// The table that SHOW CREATE TABLE has printed, and what the clauses make of it.
+    pub(crate) fn tables(&self, table: &str, settings: &Settings) -> Option<(Arc<Table>, Arc<Table>)> {
+        let mut catalog = Catalog::new(settings.clone());
+        let mut apply =
+            |sql: &str| catalog.apply(&crate::ddl::parse(sql, settings.dialect), sql, Some(&self.database)).after;
+        apply(table).zip(apply(&format!("ALTER TABLE {} {}", quote(&self.table), self.alter)))
+    }
+
     /// What is wrong with the copy's definition, both as SHOW CREATE TABLE prints them; `None` when it is the one that the
     /// clauses make of the table.
     pub fn misfit(&self, table: &str, copy: &str, settings: &Settings) -> Option<String> {
-        let known = |sql: &str| {
-            let mut catalog = Catalog::new(settings.clone());
-            let tree = crate::ddl::parse(sql, settings.dialect);
-            catalog.apply(&tree, sql, Some(&self.database)).after.map(|table| (catalog, table))
+        let tree = crate::ddl::parse(copy, settings.dialect);
+        let made = Catalog::new(settings.clone()).apply(&tree, copy, Some(&self.database)).after;
+        let (Some((_, planned)), Some(copy)) = (self.tables(table, settings), made) else {
+            return Some("its definition could not be read".to_owned());
         };
-        let unread = || Some("its definition could not be read".to_owned());
-        let Some((mut catalog, _)) = known(table) else { return unread() };
-        let statement = format!("ALTER TABLE {} {}", quote(&self.table), self.alter);
-        let tree = crate::ddl::parse(&statement, settings.dialect);
-        let planned = catalog.apply(&tree, &statement, Some(&self.database)).after;
-        let (Some(planned), Some((_, copy))) = (planned, known(copy)) else { return unread() };
         let (planned, copy) = (shape(&planned), shape(&copy));
         let missing = planned.iter().find(|one| !copy.contains(one));
         let extra = copy.iter().find(|one| !planned.contains(one));
@@ -241,8 +262,10 @@ const CHUNK_SECONDS: &str = "0.02";
 
 /// What is compared of a definition: what matters to rows, and nothing that two ways of writing it could show differently.
 fn shape(table: &Table) -> Vec<String> {
+    // SHOW CREATE TABLE prints a member's characters of four bytes as `?`.
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
         format!("column {} `{}` {}", at + 1, column.name.to_lowercase(), column.data_type)
+            .replace(|char: char| char.len_utf8() == 4, "?")
             + if column.nullable { "" } else { " NOT NULL" }
             + if column.generated.is_some() { " generated" } else { "" }
     });
@@ -380,7 +403,8 @@ mod tests {
         catalog.apply(&crate::ddl::parse(table, dialect), table, Some("app"));
         let tree = crate::ddl::parse(sql, dialect);
         let applied = catalog.apply(&tree, sql, Some("app"));
-        table_copy(&tree, sql, Some("app"), session, &applied).unwrap()
+        table_copy(&tree, sql, Some("app"), session, &applied, &ServerProfile::of(ServerVersion::new(10, 11, 19)))
+            .unwrap()
     }
 
     fn copy(sql: &str) -> Result<TableCopy, Vec<Reason>> {
@@ -418,11 +442,51 @@ mod tests {
         assert!(copy("ALTER IGNORE TABLE t ADD COLUMN c INT").is_err());
         assert!(copy_of("CREATE TABLE t (a INT)", "ALTER TABLE t ADD COLUMN c INT", &[]).is_err());
         assert!(copy_of("CREATE TABLE x (a INT)", "ALTER TABLE t ADD COLUMN c INT", &[]).is_err());
-        assert!(copy_of(TABLE, "ALTER TABLE t FORCE", &["SET sql_mode = ''".to_owned()]).is_err());
         for sql in
             ["FORCE", "CHANGE a a VARCHAR(20)", "ADD COLUMN c INT NOT NULL DEFAULT 1", "ADD KEY (a)", "DROP COLUMN a"]
         {
             assert!(copy(&format!("ALTER TABLE t {sql}")).is_ok(), "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_setting_is_harmless_or_reaches_the_copy_or_is_named() {
+        for (session, clause, named) in [
+            ("SET NAMES utf8mb4", "COMMENT 'é'", None),
+            ("SET NAMES latin1", "FORCE", None),
+            ("SET NAMES latin1", "COMMENT 'é'", Some("SET NAMES latin1")),
+            ("SET @a = 1, sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 3", "FORCE", None),
+            ("SET time_zone = '+02:00'", "MODIFY a VARCHAR(20)", None),
+            ("SET time_zone = '+02:00'", "MODIFY a TIMESTAMP NULL", Some("SET time_zone = '+02:00'")),
+            ("SET time_zone = '+02:00'", "ADD c DATETIME DEFAULT NOW()", Some("SET time_zone")),
+            ("SET check_constraint_checks = 0", "FORCE", Some("SET check_constraint_checks = 0")),
+            ("SET @a = 1", "ADD c INT DEFAULT (@a)", Some("variable")),
+        ] {
+            let found = copy_of(TABLE, &format!("ALTER TABLE t {clause}"), &[session.to_owned()]).err();
+            let texts: String = found.iter().flatten().map(|reason| reason.text.as_str()).collect();
+            assert!(named.map_or(found.is_none(), |named| texts.contains(named)), "{session}; {clause}: {texts}");
+        }
+    }
+
+    #[test]
+    fn only_listed_conversions_and_keys_are_copied() {
+        for (columns, clause, expected) in [
+            ("id INT PRIMARY KEY, c INT", "MODIFY c VARCHAR(20)", true),
+            ("id INT PRIMARY KEY, c INT ZEROFILL", "MODIFY c VARCHAR(20)", false),
+            ("id INT PRIMARY KEY, c FLOAT", "MODIFY c VARCHAR(20)", false),
+            ("id INT PRIMARY KEY, c INT", "MODIFY c ENUM('2','1')", false),
+            ("id INT PRIMARY KEY, c ENUM('ok','?') CHARACTER SET utf8mb4", "FORCE", false),
+            ("id INT PRIMARY KEY, c ENUM('ok','?') CHARACTER SET latin1", "FORCE", true),
+            ("id FLOAT PRIMARY KEY", "FORCE", false),
+            ("e ENUM('b','a'), id INT, PRIMARY KEY (e, id)", "FORCE", false),
+            ("e ENUM('b','a'), id INT, PRIMARY KEY (id, e)", "FORCE", true),
+            ("at TIMESTAMP PRIMARY KEY, c DATETIME", "FORCE", true),
+            ("at TIMESTAMP PRIMARY KEY, c DATETIME", "MODIFY c TIMESTAMP NULL", false),
+            ("id INT PRIMARY KEY", "MODIFY id BIGINT", true),
+            ("id DECIMAL(5,2) PRIMARY KEY", "MODIFY id INT", false),
+        ] {
+            let found = copy_of(&format!("CREATE TABLE t ({columns})"), &format!("ALTER TABLE t {clause}"), &[]);
+            assert_eq!(found.is_ok(), expected, "{columns}; {clause}: {found:?}");
         }
     }
 
@@ -437,7 +501,7 @@ mod tests {
         ] {
             let copy = copy(&format!("ALTER TABLE t {sql}")).unwrap();
             assert_eq!(copy.adds_unique, expected, "{sql}");
-            let flag = copy.arguments("_t_new", 25).contains(&"--no-check-unique-key-change".to_owned());
+            let flag = copy.arguments("_t_new", 25, &[]).contains(&"--no-check-unique-key-change".to_owned());
             assert_eq!(flag, expected);
         }
     }

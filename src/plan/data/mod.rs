@@ -5,14 +5,17 @@
 //! has not. Questions are put to the tables as they are before the plan begins ([`source`]).
 
 mod column;
+mod late;
 mod partition;
 mod source;
 #[cfg(test)]
 mod tests;
 
+pub use late::RowsMet;
+pub(crate) use late::defer_row_checks;
 use source::{Source, Value};
 
-use super::Rows;
+use super::{LateCheck, Rows};
 use crate::ddl::ast::{
     Body, CheckDef, ColumnDef, DefaultValue, Expr, KeyDef, KeyType, ObjectName, Operation, PartitionOp, References,
     Statement,
@@ -49,7 +52,9 @@ impl DataCheck {
         // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
         match self.code {
-            "too-long" | "out-of-range" | "invalid-characters" | "members-in-use" => ignore || !strict,
+            "too-long" | "out-of-range" | "invalid-characters" | "invalid-values" | "members-in-use" => {
+                ignore || !strict
+            }
             "duplicates" => ignore && ordered,
             "violations" => ignore,
             _ => false,
@@ -113,6 +118,13 @@ pub fn data_checks(
     checks
 }
 
+/// The question for the rows of `table` that satisfy `condition`, which is about `column`.
+pub(super) fn rows_with(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
+    let name = super::facts::TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
+    let source = Source { rows: &Rows::In(name, None), name: &table.name, table: Some(table), distinct: false };
+    rows_where(&source, "irregular", what, &[column], true, condition).into()
+}
+
 /// Whether a column has the check that the type JSON brings.
 fn is_json(table: &Table, column: ColumnId) -> bool {
     table.checks.iter().any(|check| check.column == Some(column) && check.text.starts_with("json_valid(`"))
@@ -170,7 +182,8 @@ impl Questions<'_> {
                 checks.extend(references.and_then(|parent| self.orphans(&[&column.name.value], parent)));
             }
             Operation::ModifyColumn { column, .. } | Operation::ChangeColumn { column, .. } => {
-                self.of_column(column, checks)
+                self.of_column(column, checks);
+                checks.extend(self.of_default(column).filter(|_| column.generated.is_some()));
             }
             Operation::Partition(part) if part.reads_the_other() => checks.extend(self.strangers(part)),
             _ => {}
@@ -200,22 +213,28 @@ impl Questions<'_> {
         }
     }
 
-    /// Rows for which the default of a new column does not fit its type.
+    /// Rows for which the default of a new column, or the expression of a stored one, does not fit its type.
     fn of_default(&self, column: &ColumnDef) -> Option<DataCheck> {
-        let Some(DefaultValue::Expression(expression)) = &column.default else { return None };
         let name = column.name.value.as_str();
-        let data_type = &self.after.table?.column(name)?.data_type;
+        let defined = self.after.table?.column(name)?;
+        let expression = match (&column.default, &column.generated) {
+            (Some(DefaultValue::Expression(expression)), _) => expression,
+            (_, Some(generated)) if !defined.is_virtual() => &generated.expr,
+            _ => return None,
+        };
+        let data_type = &defined.data_type;
         let text = expression.span.of(self.text);
         // A number of a sequence fits, and is not to be taken for that.
         if beyond_reading(text, Dialect::new(ServerVersion::new(10, 11, 0))).is_some() {
             return None;
         }
         let (code, misfits, condition) = column::misfits(data_type, "`value`")?;
-        let what = format!("rows whose default of `{name}` is {misfits}");
+        let source = if column.generated.is_some() { "computed value" } else { "default" };
+        let what = format!("rows whose {source} of `{name}` is {misfits}");
         let names = self.read_by(expression);
         let relation = match self.after.relation(&names) {
             Ok(relation) => relation,
-            Err(why) => return Some(self.after.blind(code, what, why)),
+            Err(why) => return column.generated.is_none().then(|| self.after.blind(code, what, why)),
         };
         // What reads no column is the same for all rows, or as long.
         let enough = if names.is_empty() { " LIMIT 1" } else { "" };

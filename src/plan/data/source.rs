@@ -2,6 +2,7 @@
 //! leaves them, and is put to the table as it is before the plan begins.
 
 use super::DataCheck;
+use crate::ddl::conversion::{conversion, depends_on_zone, is_name, is_text};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Table, same_name};
 use crate::plan::Rows;
 use crate::sql::quote_name as quote;
@@ -122,11 +123,8 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
         } else if keeps_values(then, later) || distinct && stays_distinct(then, later) {
             Value::Column(old.name.clone())
         } else {
-            let converted = text_in(later).filter(|_| is_text(&then.base));
-            converted.map_or_else(
-                || Value::Hidden(format!("the values of `{name}` are converted before it")),
-                |(charset, collation)| Value::Converted(converted_to(&quote(&old.name), charset, collation)),
-            )
+            let hidden = || Value::Hidden(format!("the values of `{name}` are converted before it"));
+            converted(then, later, &quote(&old.name)).map_or_else(hidden, Value::Converted)
         };
     }
     if column.auto_increment {
@@ -146,6 +144,17 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
         },
         ColumnDefault::Now | ColumnDefault::Expression { .. } => made_later(),
     }
+}
+
+/// The values of a column in another type, where an expression gives them.
+fn converted(old: &ColumnType, new: &ColumnType, column: &str) -> Option<String> {
+    if let Some((charset, collation)) = text_in(new) {
+        let listed = is_text(&old.base) || conversion(old, new, column).is_some() && !depends_on_zone(old, new);
+        return listed.then(|| converted_to(column, charset, collation));
+    }
+    // The list has members by their places, and a TIMESTAMP as seconds.
+    let as_itself = new.base.is_numeric() || matches!(new.base, BaseType::Date | BaseType::DateTime | BaseType::Time);
+    conversion(old, new, column).filter(|_| as_itself && !depends_on_zone(old, new)).map(|found| found.value)
 }
 
 /// The values of a new generated column, as an expression over columns that are today what they will be then. `None` where it
@@ -175,7 +184,7 @@ fn computed(column: &Column, table: &Table, now: &Table) -> Option<String> {
 
 /// Whether values of `old` are equal, and compare alike, exactly where they did, once they are of type `new`. Values that
 /// do not fit are asked for by the questions of the column itself.
-fn keeps_values(old: &ColumnType, new: &ColumnType) -> bool {
+pub(super) fn keeps_values(old: &ColumnType, new: &ColumnType) -> bool {
     use BaseType as T;
     let exact = |base: &T| base.is_integer() || *base == T::Decimal;
     let decimals = |data_type: &ColumnType| data_type.decimals.unwrap_or(0);
@@ -214,14 +223,10 @@ fn stays_distinct(old: &ColumnType, new: &ColumnType) -> bool {
         || bytes(&old.base) && new.collation.as_deref().is_some_and(|name| name.ends_with("_bin"))
 }
 
-fn is_text(base: &BaseType) -> bool {
-    base.is_text() || matches!(base, BaseType::Char | BaseType::VarChar)
-}
-
 /// The character set and the collation of a text type, where both are known and are plain names.
 fn text_in(data_type: &ColumnType) -> Option<(&str, &str)> {
-    let charset = data_type.charset.as_deref().filter(|name| is_plain(name))?;
-    let collation = data_type.collation.as_deref().filter(|name| is_plain(name))?;
+    let charset = data_type.charset.as_deref().filter(|name| is_name(name))?;
+    let collation = data_type.collation.as_deref().filter(|name| is_name(name))?;
     is_text(&data_type.base).then_some((charset, collation))
 }
 
@@ -230,9 +235,4 @@ fn converted_to(expression: &str, charset: &str, collation: &str) -> String {
     // A charset without letters has one collation, whose name is a word of the grammar.
     let order = if charset == "binary" { String::new() } else { format!(" COLLATE {collation}") };
     format!("CONVERT({expression} USING {charset}){order}")
-}
-
-/// Whether the name of a character set or a collation may stand in a query as it is.
-pub(super) fn is_plain(name: &str) -> bool {
-    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

@@ -8,6 +8,7 @@
 mod tool;
 mod traces;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
@@ -15,15 +16,16 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub(in crate::engine) use tool::tool_version;
 pub(in crate::engine) use traces::leftovers;
 
+use super::proof::{ask_all_rows, rows_in_the_way};
 use super::toi;
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::ddl::model::Settings;
+use crate::ddl::model::{Settings, Table};
 use crate::engine::clients::DENIED;
 use crate::engine::context::{Context, NOT_KEPT, failed, failed_by};
 use crate::engine::nodes::Nodes;
 use crate::engine::triggers::{self, Log};
 use crate::event::Event;
-use crate::plan::{COPY_TOOL, TableCopy, shell_word};
+use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode, shell_word};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::sql::without_secrets;
 use tool::{Output, Tool};
@@ -35,8 +37,6 @@ const LOOK: Duration = Duration::from_millis(100);
 const BUSY_THREADS: u64 = 25;
 /// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
-/// How long one question to all rows may take before a swap. As long as it takes, in effect: hours of copying hang on it.
-const COUNT_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// The driver of PT-OSC, for one statement.
 pub(in crate::engine) struct PtOsc<'a> {
@@ -63,11 +63,15 @@ impl<'a> PtOsc<'a> {
         if let Err(why) = tool_version().await {
             return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
         }
+        let source = match Source::look(cx, copy, names).await {
+            Ok(source) => source,
+            Err(fault) => return Answer::Failed(fault),
+        };
         // The node that is written most: there a row that both the tool and the application want is waited for. On any
         // other node the later one of the two would fail at certification.
         let node = cx.nodes.len() - 1;
         let started = Instant::now();
-        let copied = run_tool(cx, node, statement, copy, names).await;
+        let copied = run_tool(cx, node, statement, copy, names, &source).await;
         let seconds = started.elapsed().as_secs_f64();
         cx.seconds.ddl += seconds;
         let error = copied.as_ref().err().map(|fault| fault.text.clone());
@@ -76,7 +80,7 @@ impl<'a> PtOsc<'a> {
         if let Err(fault) = copied {
             return Answer::Failed(fault);
         }
-        whole(cx, node, copy, names).await.map_or_else(Answer::Failed, |()| Answer::Done)
+        whole(cx, node, copy, names, &source).await.map_or_else(Answer::Failed, |()| Answer::Done)
     }
 
     /// Swaps the table and its copy everywhere. A swap that has happened already is done.
@@ -135,19 +139,74 @@ impl<'a> PtOsc<'a> {
     }
 }
 
+/// The table as the copy finds it, and what of the migration's session holds for the copy.
+struct Source {
+    before: Arc<Table>,
+    after: Arc<Table>,
+    settings: Settings,
+    sql_mode: String,
+    foreign_key_checks: u16,
+}
+
+impl Source {
+    /// Looks at the table and the session. An error also where they do not allow a copy.
+    async fn look(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
+        let (_, _, before) = cx.text(0, Direction::Forward).ok_or_else(|| failed(NOT_KEPT))?;
+        let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
+        let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;
+        let (sql_mode, foreign_key_checks): (String, u16) = (row.get(0)?, row.get(1)?);
+        let refused = |text: String| Fault::new(FaultKind::Refused, text);
+        if let Some(why) = against_mode(&sql_mode) {
+            return Err(refused(why));
+        }
+        let observer = cx.observer(0).await?;
+        let mut settings = Settings::of(observer.version()?);
+        settings.dialect = settings.dialect.with_sql_mode(&sql_mode);
+        let tables = copy.tables(&definition(observer, &names.full(&names.table)).await?, &settings);
+        let (before, after) =
+            tables.ok_or_else(|| failed(format!("The definition of {} could not be read.", names.table)))?;
+        let source = Self { before, after, settings, sql_mode, foreign_key_checks };
+        let found = rows_in_the_way(cx, &source.session(), &source.values().irregular()).await?;
+        found.map_or(Ok(source), |text| Err(refused(text)))
+    }
+
+    fn values(&self) -> Values<'_> {
+        Values { before: &self.before, after: &self.after }
+    }
+
+    /// What goes before a question to the rows.
+    fn session(&self) -> String {
+        format!("; SET SESSION sql_mode = '{}'", self.sql_mode)
+    }
+
+    /// The variables of the tool's session.
+    fn variables(&self) -> Vec<String> {
+        // A 0 in a column with AUTO_INCREMENT stays 0.
+        let mode = format!("NO_AUTO_VALUE_ON_ZERO,{}", self.sql_mode);
+        let mut variables = vec![
+            format!("sql_mode='{}'", mode.trim_end_matches(',')),
+            format!("foreign_key_checks={}", self.foreign_key_checks),
+        ];
+        variables.extend(self.values().needs_utc().then(|| "time_zone='+00:00'".to_owned()));
+        variables
+    }
+}
+
 async fn run_tool(
     cx: &mut Context<'_>,
     node: usize,
     statement: usize,
     copy: &TableCopy,
     names: &Names,
+    source: &Source,
 ) -> Result<(), Fault> {
     let (load, encrypted) = surroundings(cx, node).await?;
     let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
-    let arguments = copy.arguments(&names.new, load);
+    let mut arguments = copy.arguments(&names.new, load, &source.variables());
+    arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
     let dsn = format!("D={},t={}", copy.database, copy.table);
-    let mut tool =
-        Tool::start(&arguments, &dsn, &login).map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
+    let mut tool = Tool::start(&arguments, &dsn, &login, &source.values().places())
+        .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
     drop(login);
     let name = cx.name(node);
     let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
@@ -197,8 +256,14 @@ async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), 
 }
 
 /// Looks whether the copy is whole: its triggers are there, its definition is the planned one, no row of the table is
-/// one that the copy would have left out or cut, and it holds as many rows, all in one snapshot.
-async fn whole(cx: &mut Context<'_>, node: usize, copy: &TableCopy, names: &Names) -> Result<(), Fault> {
+/// one that the copy would have left out or cut, and in one snapshot each of its columns holds what ALTER TABLE would store.
+async fn whole(
+    cx: &mut Context<'_>,
+    node: usize,
+    copy: &TableCopy,
+    names: &Names,
+    source: &Source,
+) -> Result<(), Fault> {
     let observer = cx.observer(node).await?;
     let there = traces(observer, names).await?;
     if !there.new || there.triggers.len() != 3 {
@@ -207,44 +272,45 @@ async fn whole(cx: &mut Context<'_>, node: usize, copy: &TableCopy, names: &Name
             names.new
         )));
     }
-    let mut session = cx.nodes.session(node).await?;
-    // The plan wrote its queries for this mode.
-    session.query_all("SET SESSION sql_mode = ''").await?;
-    let settings = Settings::of(session.version()?);
     let table = definition(cx.observer(node).await?, &names.full(&names.table)).await?;
     let made = definition(cx.observer(node).await?, &names.full(&names.new)).await?;
-    if let Some(why) = copy.misfit(&table, &made, &settings) {
+    if let Some(why) = copy.misfit(&table, &made, &source.settings) {
         return Err(failed(format!("The copy differs from the plan: {why}.")));
     }
+    let session = source.session();
     for guard in &copy.guards {
-        let rows = session.query_all_within(guard, COUNT_WITHIN).await?;
-        if rows.first().is_some_and(|rows| !rows.is_empty()) {
+        if !ask_all_rows(cx, &session, guard).await?.is_empty() {
             return Err(failed(format!(
                 "A row was written that does not fit the copy. The query that found it: {guard}"
             )));
         }
     }
-    let counts = session
-        .query_all_within(
-            &format!(
-                "START TRANSACTION WITH CONSISTENT SNAPSHOT; SELECT COUNT(*) FROM {}; SELECT COUNT(*) FROM {}; ROLLBACK",
-                names.full(&names.table),
-                names.full(&names.new)
-            ),
-            COUNT_WITHIN,
-        )
-        .await
-        ?;
-    session.close().await;
-    let count = |set: usize| counts.get(set).and_then(|rows| rows.scalar::<u64>().ok().flatten());
-    match (count(0), count(1)) {
-        (Some(table), Some(copy)) if table == copy => Ok(()),
-        (table, copy) => Err(failed(format!(
-            "The copy has {} rows and the table {}: some would be lost.",
-            shown(copy),
-            shown(table)
-        ))),
+    if let Some(text) = rows_in_the_way(cx, &session, &source.values().irregular()).await? {
+        return Err(failed(text));
     }
+    let (checksums, columns) = source.values().checksums(&names.full(&names.table), &names.full(&names.new));
+    let sums = ask_all_rows(cx, &session, &checksums).await?;
+    let pair = |at: usize| sums.iter().map(|row| row.get::<Option<String>>(at)).collect::<Result<Vec<_>, _>>();
+    let (Some(Some(table)), Some(Some(made))) = (pair(1)?.first().cloned(), pair(1)?.get(1).cloned()) else {
+        return Err(failed("The rows of the copy could not be counted."));
+    };
+    if table != made {
+        return Err(failed(format!("The copy has {made} rows and the table {table}: some would be lost.")));
+    }
+    let mut differing = Vec::new();
+    for (at, column) in columns.into_iter().enumerate() {
+        let sums = pair(at + 2)?;
+        if sums.first() != sums.last() {
+            differing.push(format!("`{column}`"));
+        }
+    }
+    if differing.is_empty() {
+        return Ok(());
+    }
+    Err(failed(format!(
+        "The copy holds other values of {} than ALTER TABLE would store. The table was not swapped.",
+        differing.join(", ")
+    )))
 }
 
 async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
@@ -341,8 +407,4 @@ async fn definition(session: &mut Session, table: &str) -> Result<String, Cluste
     let rows = session.query(&format!("SHOW CREATE TABLE {table}")).await?;
     let shape = || ClusterError::Shape { node: session.node().to_owned(), what: "no definition".to_owned() };
     rows.first().ok_or_else(shape)?.get(1)
-}
-
-fn shown(count: Option<u64>) -> String {
-    count.map_or_else(|| "an unknown number of".to_owned(), |count| count.to_string())
 }

@@ -20,6 +20,9 @@ const VERSION_WITHIN: Duration = Duration::from_secs(20);
 /// Lines that are kept of what it said, for the message when it fails.
 const KEPT: usize = 6;
 
+/// Tells the tool which columns to copy.
+const PLUGIN: &str = include_str!("columns.pm");
+
 /// The version of the tool on this machine, or why there is none.
 pub(in crate::engine) async fn tool_version() -> Seen<String> {
     let unseen = |why: String| Unseen { why, grant: None };
@@ -55,17 +58,30 @@ pub(super) struct Tool {
     child: Child,
     lines: mpsc::Receiver<String>,
     login: std::fs::File,
+    /// The file of the plugin, until the tool has read it.
+    plugin: Option<tempfile::NamedTempFile>,
     last: VecDeque<String>,
 }
 
 impl Tool {
     /// Starts it. `login` is an option file's text; it is in no file that has a name: the tool reads it from its own
-    /// standard input, which is a file that was never linked into any folder.
-    pub(super) fn start(arguments: &[String], dsn: &str, login: &SecretString) -> std::io::Result<Self> {
+    /// standard input, which is a file that was never linked into any folder. `columns` are the places of those to copy.
+    pub(super) fn start(
+        arguments: &[String],
+        dsn: &str,
+        login: &SecretString,
+        columns: &[usize],
+    ) -> std::io::Result<Self> {
+        let mut plugin = tempfile::Builder::new().suffix(".pm").tempfile()?;
+        plugin.write_all(PLUGIN.as_bytes())?;
+        let columns: Vec<String> = columns.iter().map(ToString::to_string).collect();
         let mut file = tempfile::tempfile()?;
         file.write_all(login.expose_secret().as_bytes())?;
         let mut child = Command::new(COPY_TOOL)
             .args(arguments)
+            .arg("--plugin")
+            .arg(plugin.path())
+            .env("SCHEMA_COPIED_COLUMNS", columns.join(","))
             .arg(format!("F=/dev/stdin,{dsn}"))
             // With PTDEBUG the tool prints passwords, and MYSQL_PWD is one.
             .env_remove("PTDEBUG")
@@ -84,7 +100,7 @@ impl Tool {
         if let Some(stderr) = child.stderr.take() {
             tokio::spawn(each_line(stderr, sender, |line| line));
         }
-        Ok(Self { child, lines, login: file, last: VecDeque::new() })
+        Ok(Self { child, lines, login: file, plugin: Some(plugin), last: VecDeque::new() })
     }
 
     /// Empties what it logs in with. A connection that it loses from now on is lost, and the tool ends: it can never work
@@ -97,6 +113,7 @@ impl Tool {
     pub(super) async fn next(&mut self) -> Option<Output> {
         let line = self.lines.recv().await?;
         tracing::debug!("{COPY_TOOL}: {line}");
+        self.plugin.take_if(|_| line.starts_with("Created plugin"));
         let said = said(&line);
         if let Output::Line(line) = &said
             && is_unusual(line)

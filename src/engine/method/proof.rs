@@ -1,0 +1,65 @@
+//! Questions to all rows before a shadow column or a table copy is filled, and before it is swapped in.
+
+use std::time::Duration;
+
+use crate::cluster::{ClusterError, Rows};
+use crate::engine::context::Context;
+use crate::plan::LateCheck;
+
+/// How long one question to all rows may take. As long as it takes, in effect: hours of copying hang on it.
+pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// What the first question finds that finds a row, in sentences. `before` sets up the session.
+pub(super) async fn rows_in_the_way(
+    cx: &Context<'_>,
+    before: &str,
+    checks: impl IntoIterator<Item = &LateCheck>,
+) -> Result<Option<String>, ClusterError> {
+    for check in checks {
+        let rows = ask_all_rows(cx, before, &check.sql).await?;
+        if !rows.is_empty() {
+            return Ok(Some(format!(
+                "There are {}, such as {}. Some of them: {}",
+                check.what,
+                samples(&rows),
+                check.sql
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// The answer to a query that sees all that the cluster has committed, in one snapshot.
+pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
+    /// Any DDL in TOI on one of its tables ends a query.
+    const TRIES: u32 = 3;
+    let mut session = cx.nodes.session(0).await?;
+    session
+        .query_all(&format!(
+            "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1; \
+             SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
+        ))
+        .await?;
+    let mut tries = 1;
+    let rows = loop {
+        match session.ask(sql, PROVE_WITHIN).await {
+            Err(error) if error.code() == Some(1213) && tries < TRIES => tries += 1,
+            answer => break answer?,
+        }
+    };
+    session.close().await;
+    Ok(rows)
+}
+
+/// The rows of an answer, for a message: `(7, returned), (9, lost)`.
+pub(in crate::engine) fn samples(rows: &Rows) -> String {
+    let each = rows.iter().map(|row| {
+        let values = (0..row.width()).map(|column| match row.get::<Option<String>>(column) {
+            Ok(Some(value)) => value.chars().take(40).collect(),
+            Ok(None) => "NULL".to_owned(),
+            Err(_) => "(not text)".to_owned(),
+        });
+        format!("({})", values.collect::<Vec<String>>().join(", "))
+    });
+    each.collect::<Vec<_>>().join(", ")
+}

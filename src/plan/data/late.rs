@@ -1,0 +1,197 @@
+//! Which questions to the rows wait until the run gets to their statement: today's rows do not show what earlier statements of the
+//! migration write.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::source::keeps_values;
+use super::{Parent, data_checks};
+use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
+use crate::ddl::conversion::is_text;
+use crate::ddl::model::{Applied, Column, Table};
+use crate::ddl::{Lost, ServerProfile};
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{Draft, LateCheck, Part, Rows, beyond_reading};
+
+/// What a statement asks the rows that it meets, and what it does to the answers of later statements.
+#[derive(Clone, Debug, Default)]
+pub struct RowsMet {
+    /// Its questions under the names of that point.
+    questions: Vec<LateCheck>,
+    /// The tables that they read: its own, and the parents of its foreign keys.
+    reads: Vec<TableName>,
+    /// It gives columns other values, in a way that no question to today's rows follows.
+    converts: bool,
+    /// Its table as it meets it, where the columns that it changes have their names, types and values of today then.
+    pub(crate) today: Option<Arc<Table>>,
+}
+
+impl RowsMet {
+    /// `rows` says where the rows of the statement's table are today.
+    pub(in crate::plan) fn of(
+        statement: &Statement,
+        text: &str,
+        database: Option<&str>,
+        applied: &Applied,
+        rows: &Rows,
+        profile: &ServerProfile,
+    ) -> Self {
+        let strict = profile.known_strict() != Some(false);
+        let named = |name: &ObjectName, home| Some(TableName::new(name.database_or(home)?, &name.name.value));
+        let Some(own) = statement.objects.first().and_then(|name| named(name, database)) else {
+            return Self::default();
+        };
+        let home = Some(own.database.as_str());
+        let parent = |name: &ObjectName| Parent {
+            rows: named(name, home).map_or(Rows::Unknown, |name| Rows::In(name, None)),
+            table: None,
+        };
+        let before = applied.before.as_deref();
+        let checks = data_checks(statement, text, applied, &Rows::In(own.clone(), applied.before.clone()), &parent);
+        let asked = checks.into_iter().filter(|it| it.blind.is_none() && !it.is_of_a_loss(statement, before, strict));
+        let others = statement.operations().into_iter().filter_map(|operation| match operation {
+            Operation::AddForeignKey(key) => Some(&key.references.table),
+            Operation::AddColumn { column, .. } => column.references.as_ref().map(|references| &references.table),
+            Operation::Partition(part) => part.other_table(),
+            _ => None,
+        });
+        let reads = others.filter_map(|name| named(name, home)).chain([own.clone()]).collect();
+        let redefined: Vec<(&Column, &Column)> = match (&statement.body, before, applied.after.as_deref()) {
+            (Body::AlterTable(_), Some(before), Some(after)) => {
+                let pairs = before.columns.iter().filter_map(|old| Some((old, after.column_by_id(old.id)?)));
+                pairs.filter(|(old, new)| old != new).collect()
+            }
+            _ => Vec::new(),
+        };
+        let converts = redefined.iter().any(|(old, new)| {
+            let (from, to) = (&old.data_type, &new.data_type);
+            !(keeps_values(from, to) || is_text(&from.base) && is_text(&to.base))
+                || new.auto_increment && !old.auto_increment
+        });
+        let as_today = matches!(rows, Rows::In(name, Some(today)) if *name == own && redefined.iter().all(|(old, _)| {
+            today.column_by_id(old.id).is_some_and(|it| it.name == old.name && it.data_type == old.data_type)
+        }));
+        Self {
+            questions: asked.map(LateCheck::from).collect(),
+            reads,
+            converts,
+            today: applied.before.clone().filter(|_| as_today),
+        }
+    }
+}
+
+/// Leaves to the run what the drafts ask of tables that statements before them write, and what today's rows cannot show.
+pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName, TableFacts>) {
+    let mut written = Written::default();
+    for draft in drafts {
+        if draft.is_valid_change() {
+            let met = &mut draft.rows_met;
+            let is_written = met.reads.iter().any(|table| written.holds(table));
+            met.today.take_if(|_| is_written);
+            let mut late = if is_written { met.questions.clone() } else { Vec::new() };
+            draft.data_checks.retain(|check| {
+                let then = met.questions.iter().filter(|then| then.what == check.what);
+                if is_written {
+                    // What not even the run can ask stays an obstacle.
+                    return check.blind.is_some() && then.count() == 0;
+                }
+                let count = late.len();
+                late.extend(then.filter(|_| check.blind.is_some()).cloned());
+                late.len() == count
+            });
+            for check in late {
+                if !draft.late_checks.contains(&check) {
+                    draft.late_checks.push(check);
+                }
+            }
+        }
+        written.follow(draft, facts);
+    }
+}
+
+/// The tables whose rows the statements so far may have changed.
+#[derive(Default)]
+struct Written {
+    /// In lower case.
+    tables: BTreeSet<String>,
+    /// Something has run that may write anywhere: a trigger, a routine, a view.
+    any: bool,
+    /// Tables that the migration has given a trigger, a foreign key or another name, and its views. Today's facts do not show
+    /// where a write to one of them leads.
+    rewired: BTreeSet<String>,
+}
+
+fn key(table: &TableName) -> String {
+    table.to_string().to_lowercase()
+}
+
+impl Written {
+    fn holds(&self, table: &TableName) -> bool {
+        self.any || self.tables.contains(&key(table))
+    }
+
+    fn follow(&mut self, draft: &Draft, facts: &BTreeMap<TableName, TableFacts>) {
+        match draft.part {
+            Part::Rows => {
+                // Its names are unknown where it could not be read.
+                self.any |= draft.names.is_empty() || draft.kind == Kind::Call || calls(draft);
+                for table in &draft.names {
+                    self.write(table, facts);
+                }
+            }
+            Part::Session => self.any |= calls(draft),
+            Part::Change => self.change(draft),
+            _ => {}
+        }
+    }
+
+    fn change(&mut self, draft: &Draft) {
+        let names = || draft.names.iter().map(key);
+        let loses_rows = draft.judgement.destroys.iter().any(|loss| {
+            matches!(
+                loss.lost,
+                Lost::Rows | Lost::Partitions { .. } | Lost::Misfits | Lost::Values { .. } | Lost::Unknown
+            )
+        });
+        // Rows go with a table to its new name.
+        let moves = draft.names.len() > 1 && matches!(draft.kind, Kind::RenameTable | Kind::AlterTable);
+        if loses_rows
+            || draft.filled
+            || draft.rows_met.converts
+            || moves && names().any(|name| self.tables.contains(&name))
+        {
+            self.tables.extend(names());
+        }
+        if moves || matches!(draft.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
+            self.rewired.extend(names());
+        }
+        if let Some(table) = &draft.after {
+            let parents = table.foreign_keys.iter().filter(|key| key.cascades()).filter_map(|key| {
+                let database = key.parent_database.as_ref().or(table.database.as_ref())?;
+                Some(TableName::new(database, &key.parent_table))
+            });
+            self.rewired.extend(parents.map(|parent| key(&parent)));
+        }
+    }
+
+    /// A write, and where foreign keys may carry it.
+    fn write(&mut self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) {
+        self.any |= facts.get(table).is_some_and(|facts| !facts.triggers.is_empty() || facts.kind.contains("VIEW"));
+        let (mut reached, mut seen) = (vec![table], BTreeSet::new());
+        while let Some(next) = reached.pop() {
+            self.any |= self.rewired.contains(&key(next));
+            self.tables.insert(key(next));
+            match facts.get(next) {
+                Some(facts) if seen.insert(next) => reached.extend(&facts.referred_by),
+                // A child that the migration does not name may have children of its own.
+                None => self.any |= next != table,
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+/// Whether a statement may call a stored function.
+fn calls(draft: &Draft) -> bool {
+    beyond_reading(&draft.sql, draft.dialect).is_some()
+}
