@@ -16,6 +16,7 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("copy::a_loaded_table_is_copied_and_swapped", a_loaded_table_is_copied_and_swapped),
         trial("copy::what_a_copy_would_harm_is_refused", what_a_copy_would_harm_is_refused),
+        trial("copy::every_listed_key_divides_a_table", every_listed_key_divides_a_table),
         trial("copy::killed_interrupted_and_cleared_away", killed_interrupted_and_cleared_away),
     ]
 }
@@ -151,6 +152,45 @@ async fn what_a_copy_would_harm_is_refused() -> Result<(), Error> {
     Ok(())
 }
 
+/// A key's columns, and their values in row `seq`.
+const KEYS: &[(&str, &str)] = &[
+    ("k BINARY(16), PRIMARY KEY (k)", "UNHEX(MD5(seq))"),
+    ("k VARCHAR(40) COLLATE utf8mb4_bin, PRIMARY KEY (k)", "CONCAT(_utf8mb4 x'f09f9880', MD5(seq))"),
+    ("k DECIMAL(30,10), PRIMARY KEY (k)", "12345678901234567.1 + seq / 1000"),
+    ("k UUID, PRIMARY KEY (k)", "INSERT(INSERT(MD5(seq), 13, 1, '1'), 17, 1, '8')"),
+    ("k TIMESTAMP, PRIMARY KEY (k)", "FROM_UNIXTIME(1729989000 + 3 * seq)"),
+    ("k INT, e ENUM('z','a','m'), PRIMARY KEY (k, e)", "seq DIV 3, 1 + seq % 3"),
+];
+
+async fn every_listed_key_divides_a_table() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    database(&sandbox, "cp_keys").await;
+    let node = &sandbox.nodes()[0];
+    let mut migration = "SET NAMES utf8mb4;".to_owned();
+    for (at, (key, values)) in KEYS.iter().enumerate() {
+        // The tool by itself copies neither `number` nor `twice`.
+        let columns =
+            "n INT, number VARCHAR(9) NOT NULL DEFAULT '' COMMENT 'is generated', twice INT AS (n * 2) STORED";
+        let rows = format!("SELECT seq, seq, 0, {values} FROM seq_1_to_2500");
+        node.execute_in("cp_keys", &format!("CREATE TABLE t{at} ({columns}, {key}) CHARACTER SET utf8mb4")).await?;
+        node.execute_in("cp_keys", &format!("INSERT IGNORE INTO t{at} {rows}")).await?;
+        migration.push_str(&format!("ALTER TABLE t{at} MODIFY twice BIGINT;"));
+    }
+    schema(&sandbox, &["apply", "--method", "pt-osc", "--database", "cp_keys", "-e", &migration]).expect_code(0);
+    for (at, (key, _)) in KEYS.iter().enumerate() {
+        let right = format!("SELECT COUNT(*) FROM cp_keys.t{at} WHERE number = n AND twice = n * 2");
+        assert_eq!(node.value(&right).await?.as_deref(), Some("2500"), "{key}");
+        assert_same_rows(&sandbox, &format!("cp_keys.t{at}")).await;
+    }
+    // ALTER TABLE would fail on the computed text, and the tool only cuts it.
+    node.execute_in("cp_keys", "CREATE TABLE cut (id INT PRIMARY KEY, n INT, label VARCHAR(3) AS (n) STORED)").await?;
+    node.execute_in("cp_keys", "INSERT INTO cut (id, n) VALUES (1, 100)").await?;
+    let widen = "ALTER TABLE cp_keys.cut MODIFY n DECIMAL(14,2)";
+    schema(&sandbox, &["apply", "--method", "pt-osc", "-e", widen]).expect_code(5);
+    assert_eq!(left(&sandbox, "cp_keys").await, None);
+    Ok(())
+}
+
 async fn killed_interrupted_and_cleared_away() -> Result<(), Error> {
     let sandbox = cluster().await;
     let config = quick_config(&sandbox);
@@ -176,6 +216,18 @@ async fn killed_interrupted_and_cleared_away() -> Result<(), Error> {
     assert!(left(&sandbox, "cp_kill").await.is_some(), "a killed run leaves its copy");
     schema_with(config.path(), &["abort", "--forget"]).expect_code(3);
     schema_with(config.path(), &["abort"]).expect_code(0);
+    assert_eq!(left(&sandbox, "cp_kill").await, None);
+    assert_eq!(assert_equal(&sandbox, "cp_kill.orders").await, before);
+
+    // One value that differs, in a column that the statement does not name, is found before the tables are swapped.
+    let mut run = start();
+    assert!(run.until("ddl_progress", 1), "no progress");
+    let last = &sandbox.nodes()[2];
+    let named =
+        "select table_name from information_schema.tables where table_schema = 'cp_kill' and table_name like '%new'";
+    let copy = last.value(named).await?.unwrap();
+    last.execute(&format!("update cp_kill.{copy} set note = 'damaged' order by id limit 1")).await?;
+    assert_eq!(run.end(), 5);
     assert_eq!(left(&sandbox, "cp_kill").await, None);
     assert_eq!(assert_equal(&sandbox, "cp_kill.orders").await, before);
 

@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Trial> {
         trial("kept::comes_back_with_its_data", comes_back_with_its_data),
         trial("kept::comes_back_as_it_was_defined", comes_back_as_it_was_defined),
         trial("kept::is_dropped_where_it_cannot_be_kept", is_dropped_where_it_cannot_be_kept),
+        trial("kept::leaves_the_indexes_and_checks_of_a_drop", leaves_the_indexes_and_checks_of_a_drop),
         trial("kept::is_removed_when_its_time_is_over", is_removed_when_its_time_is_over),
     ]
 }
@@ -240,6 +241,37 @@ async fn is_dropped_where_it_cannot_be_kept() -> Result<(), Error> {
     schema(&sandbox, &["restore", kept[0], "--as", "first"]).expect_code(0);
     everywhere(&sandbox, "select first from kept.t", "8").await;
     schema(&sandbox, &["restore", "kept.nobody"]).expect_code(2);
+    Ok(())
+}
+
+async fn leaves_the_indexes_and_checks_of_a_drop() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "kept").await;
+    let node = &sandbox.nodes()[0];
+    let columns = "id int primary key, a int, b int, c int, unique ub (b), key ab (a, b), key c (c), \
+                   constraint has_b check (b is not null)";
+    let change = |table: &str| format!("alter table kept.{table} drop b; ");
+    for table in ["ours", "plain"] {
+        node.execute(&format!("create table kept.{table} ({columns})")).await?;
+        node.execute(&format!("insert into kept.{table} values (1, 2, 3, 4)")).await?;
+    }
+    node.execute(&change("plain")).await?;
+    schema(&sandbox, &["apply", "--keep-dropped", "7d", "-e", &change("ours")]).expect_code(0);
+    let mut connection = node.connect().await?;
+    let mut shown = async |table: &str| {
+        let sql = format!("show create table kept.{table}");
+        let (_, text): (String, String) = connection.query_first(sql).await.unwrap().unwrap();
+        text.lines().skip(1).filter(|line| !line.starts_with("  `galera_schema_kept_")).collect::<String>()
+    };
+    assert_eq!(shown("ours").await, shown("plain").await);
+    node.execute("insert into kept.ours values (2, 2, 4)").await?;
+    // A name that was taken meanwhile stays with its new owner.
+    node.execute("create index ub on kept.ours (c, a)").await?;
+    let notes = schema(&sandbox, &["restore", "--yes", "kept.ours.b"]).expect_code(0).stderr;
+    assert!(notes.contains("UNIQUE KEY `ub` (`b`)") && notes.contains("ADD CONSTRAINT `has_b`"), "{notes}");
+    let restored = shown("ours").await;
+    assert!(restored.contains("KEY `ab` (`a`,`b`)") && restored.contains("KEY `ub` (`c`,`a`)"), "{restored}");
+    everywhere(&sandbox, "select b from kept.ours where id = 1", "3").await;
     Ok(())
 }
 

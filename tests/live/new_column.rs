@@ -16,6 +16,7 @@ use crate::support::{database, schema_with, shared, trial};
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("new_column::values_end_as_alter_table_leaves_them", values_end_as_alter_table_leaves_them),
+        trial("new_column::the_migrations_settings_decide_on_the_values", the_migrations_settings_decide),
         trial("new_column::no_write_is_lost_however_often_the_tool_is_killed", no_write_is_lost),
     ]
 }
@@ -64,6 +65,10 @@ const TYPES: &[(&str, &str, &str)] = &[
     ("DATE", "'2026-01-31',NULL", "DATETIME"),
     ("DATETIME", "'2026-01-31 10:11:12'", "VARCHAR(30)"),
     ("CHAR(5)", "'a','b  '", "TEXT"),
+    ("INT(5) ZEROFILL NOT NULL", "7,12345", "CHAR(10) NOT NULL"),
+    ("INT NOT NULL DEFAULT 0", "7,-1", "DECIMAL(14,2) NOT NULL DEFAULT 0"),
+    ("FLOAT", "1.1,1234567.8", "VARCHAR(30)"),
+    ("DATETIME NOT NULL", "'2026-01-31 10:11:12'", "BIGINT NOT NULL"),
 ];
 
 async fn values_end_as_alter_table_leaves_them() -> Result<(), String> {
@@ -103,6 +108,37 @@ async fn values_end_as_alter_table_leaves_them() -> Result<(), String> {
         assert_eq!(shown(format!("ours{at}")).await, shown(format!("plain{at}")).await, "{old} to {new}");
     }
     assert_eq!(left(&sandbox, "nc_types").await, None);
+    Ok(())
+}
+
+async fn the_migrations_settings_decide() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "nc_set").await;
+    let node = &sandbox.nodes()[0];
+    for sql in [
+        "CREATE TABLE t (e ENUM('z','a'), x FLOAT, c VARCHAR(20), at DATETIME NOT NULL, \
+         updated_at DATETIME ON UPDATE NOW(), PRIMARY KEY (e, x))",
+        "INSERT INTO t SELECT 1 + seq % 2, seq * 1.1, ELT(1 + seq % 3, '1.5x', '99999999999', '7'), '2020-01-01 12:00', \
+         '2024-01-01' FROM seq_1_to_3000",
+        "CREATE TABLE untidy (id INT PRIMARY KEY, c VARCHAR(20))",
+        "INSERT INTO untidy VALUES (1, '12'), (2, '1e2')",
+    ] {
+        node.execute_in("nc_set", sql).await.unwrap();
+    }
+    let config = config(&sandbox);
+    let apply = |sql: &str| schema_with(config.path(), &["apply", "--yes", "--database", "nc_set", "-e", sql]);
+    apply("SET sql_mode = '', time_zone = '+02:00'; ALTER TABLE t MODIFY c INT, MODIFY at TIMESTAMP NOT NULL")
+        .expect_code(0);
+    let values =
+        "SELECT GROUP_CONCAT(DISTINCT c, ' ', UNIX_TIMESTAMP(at), ' ', YEAR(updated_at) ORDER BY c) FROM nc_set.t";
+    let expected = "1 1577872800 2024,7 1577872800 2024,2147483647 1577872800 2024";
+    assert_eq!(node.value(values).await.unwrap().as_deref(), Some(expected));
+    assert_same_rows(&sandbox, "nc_set.t").await;
+    // The server takes it, in a way that is not on the list.
+    let refused = apply("ALTER TABLE untidy MODIFY c DECIMAL(9,2)").expect_code(3).stderr;
+    let refused = refused.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(refused.contains("A shadow column will not do") && refused.contains("(2, 1e2)"), "{refused}");
+    assert_eq!(left(&sandbox, "nc_set").await, None);
     Ok(())
 }
 

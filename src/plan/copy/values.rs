@@ -137,19 +137,45 @@ impl<'t> Values<'t> {
         checks
     }
 
+    /// The questions for computed texts that were cut in the copy of this name. ALTER TABLE fails on them, and the tool goes on.
+    pub(crate) fn cut(self, copy: &str) -> Vec<LateCheck> {
+        let mut table = self.after.clone();
+        copy.clone_into(&mut table.name);
+        let cut = |column: &Column| {
+            let (name, base, computed) =
+                (quote(&column.name), &column.data_type.base, &column.generated.as_ref()?.text);
+            let condition = format!("CHAR_LENGTH(RTRIM({computed})) > CHAR_LENGTH({name})");
+            let what = format!("rows whose computed value does not fit `{}`", column.name);
+            let is_string = is_text(base) || matches!(base, BaseType::Enum | BaseType::Set);
+            (is_string && !self.is_computed_as_before(column))
+                .then(|| rows_with(&table, &column.name, what, &condition))
+        };
+        self.after.columns.iter().filter_map(cut).collect()
+    }
+
+    /// Whether a generated column has the expression and the type that it had, and so have the columns that it reads.
+    fn is_computed_as_before(self, column: &Column) -> bool {
+        let unchanged = |id: &_| {
+            let types = self.before.column_by_id(*id).zip(self.after.column_by_id(*id));
+            types.is_some_and(|(old, new)| old.data_type == new.data_type && old.generated == new.generated)
+        };
+        // What another generated column holds may have changed with the columns that this one reads.
+        let reads = |id: &_| {
+            let generated =
+                self.after.column_by_id(*id).filter(|other| other.generated.is_some() && other.id != column.id);
+            unchanged(id) && generated.is_none_or(|other| self.is_computed_as_before(other))
+        };
+        unchanged(&column.id) && column.generated.iter().flat_map(|generated| &generated.columns).all(reads)
+    }
+
     /// The query that proves a copy, and the columns that it compares. It returns two rows, which must be equal but for their
     /// first value: the number of rows and a checksum of each column, of what ALTER TABLE makes of `table` and of what `copy`
     /// holds. Each value counts together with the key of its row.
     pub(crate) fn checksums(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
         // What is computed in another way, or from other values, has nothing to be compared with.
-        let unchanged = |id: &_| {
-            let types = self.before.column_by_id(*id).zip(self.after.column_by_id(*id));
-            types.is_some_and(|(old, new)| old.data_type == new.data_type && old.generated == new.generated)
-        };
-        let compared = self.pairs().filter(|(_, new)| match &new.generated {
-            Some(generated) => !new.is_virtual() && unchanged(&new.id) && generated.columns.iter().all(unchanged),
-            None => true,
-        });
+        let compared = self
+            .pairs()
+            .filter(|(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new));
         let (mut names, mut key, mut values) = (Vec::new(), [vec![], vec![]], [vec![], vec![]]);
         for (old, new) in compared {
             let quoted = quote(&old.name);

@@ -86,7 +86,7 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
     for draft in drafts {
         if draft.is_valid_change() {
             let met = &mut draft.rows_met;
-            let is_written = met.reads.iter().any(|table| written.holds(table));
+            let is_written = met.reads.iter().any(|table| written.holds(table, facts));
             met.today.take_if(|_| is_written);
             let mut late = if is_written { met.questions.clone() } else { Vec::new() };
             draft.data_checks.retain(|check| {
@@ -116,6 +116,8 @@ struct Written {
     tables: BTreeSet<String>,
     /// Something has run that may write anywhere: a trigger, a routine, a view.
     any: bool,
+    /// A foreign key leads to a table of which nothing is known, and from there maybe to any table that has a parent.
+    any_child: bool,
     /// Tables that the migration has given a trigger, a foreign key or another name, and its views. Today's facts do not show
     /// where a write to one of them leads.
     rewired: BTreeSet<String>,
@@ -126,8 +128,9 @@ fn key(table: &TableName) -> String {
 }
 
 impl Written {
-    fn holds(&self, table: &TableName) -> bool {
-        self.any || self.tables.contains(&key(table))
+    fn holds(&self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) -> bool {
+        let is_child = facts.get(table).is_none_or(|facts| !facts.refers_to.is_empty());
+        self.any || self.any_child && is_child || self.tables.contains(&key(table))
     }
 
     fn follow(&mut self, draft: &Draft, facts: &BTreeMap<TableName, TableFacts>) {
@@ -183,8 +186,7 @@ impl Written {
             self.tables.insert(key(next));
             match facts.get(next) {
                 Some(facts) if seen.insert(next) => reached.extend(&facts.referred_by),
-                // A child that the migration does not name may have children of its own.
-                None => self.any |= next != table,
+                None => self.any_child |= next != table,
                 Some(_) => {}
             }
         }
@@ -194,4 +196,57 @@ impl Written {
 /// Whether a statement may call a stored function.
 fn calls(draft: &Draft) -> bool {
     beyond_reading(&draft.sql, draft.dialect).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::model::Catalog;
+    use crate::plan::drafter::drafted;
+
+    const DUMP: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9)); CREATE TABLE p (id INT PRIMARY KEY); \
+        CREATE TABLE watched (id INT PRIMARY KEY); CREATE TABLE other (id INT PRIMARY KEY);";
+
+    /// How many questions the last statement puts to today's rows, and how many the run puts.
+    fn asked(statements: &str) -> (usize, usize) {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
+        let mut drafts = drafted(statements, "app", &mut catalog, &profile);
+        let name = |table: &str| TableName::new("app", table);
+        let facts = BTreeMap::from([
+            (name("t"), TableFacts { refers_to: vec![name("p")], ..TableFacts::default() }),
+            (name("p"), TableFacts { referred_by: vec![name("t")], ..TableFacts::default() }),
+            (name("watched"), TableFacts { triggers: vec!["w".to_owned()], ..TableFacts::default() }),
+            (name("other"), TableFacts::default()),
+        ]);
+        defer_row_checks(&mut drafts, &facts);
+        let last = drafts.pop().unwrap();
+        (last.data_checks.len(), last.late_checks.len())
+    }
+
+    #[test]
+    fn rows_that_earlier_statements_may_write_are_asked_by_the_run() {
+        for (before, expected) in [
+            ("DELETE FROM other", (1, 0)),
+            ("ALTER TABLE t ADD c INT", (1, 0)),
+            ("DELETE FROM t", (0, 1)),
+            ("DELETE FROM p", (0, 1)),
+            ("DELETE FROM watched", (0, 1)),
+            ("UPDATE other SET id = tidy(id)", (0, 1)),
+            ("CREATE TRIGGER x AFTER DELETE ON other FOR EACH ROW DELETE FROM t; DELETE FROM other", (0, 1)),
+            ("TRUNCATE t", (0, 1)),
+            ("ALTER TABLE t MODIFY a DATE", (0, 1)),
+            ("CREATE TABLE n LIKE t; INSERT INTO n VALUES (1, 1, 1); RENAME TABLE t TO old, n TO t", (0, 1)),
+        ] {
+            assert_eq!(asked(&format!("{before}; ALTER TABLE t ADD UNIQUE (a)")), expected, "{before}");
+        }
+    }
+
+    #[test]
+    fn a_parent_that_the_migration_fills_is_asked_by_the_run() {
+        let (create, add) =
+            ("CREATE TABLE q (id INT PRIMARY KEY)", "ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES q (id)");
+        assert_eq!(asked(&format!("{create}; {add}")), (1, 0));
+        assert_eq!(asked(&format!("{create}; INSERT INTO q SELECT a FROM t; {add}")), (0, 1));
+    }
 }

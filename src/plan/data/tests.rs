@@ -78,10 +78,11 @@ fn texts_that_become_json_must_be_valid() {
 #[test]
 fn a_new_generated_column_is_asked_for_by_its_expression() {
     assert_eq!(
-        question("ALTER TABLE t ADD g INT AS (IF(a > 1, 1, NULL)) STORED, ADD UNIQUE u (g)"),
+        question("ALTER TABLE t ADD g INT AS (IF(a > 1, 1, NULL)) VIRTUAL, ADD UNIQUE u (g)"),
         "SELECT `g`, COUNT(*) AS `rows` FROM (SELECT CAST((IF(a > 1, 1, NULL)) AS SIGNED) AS `g` FROM `app`.`t`) AS `t` \
          WHERE `g` IS NOT NULL GROUP BY `g` HAVING COUNT(*) > 1 LIMIT 5"
     );
+    assert_eq!(asks("ALTER TABLE t ADD g TINYINT AS (a * 2) STORED, ADD UNIQUE u (g)"), ["out-of-range", "duplicates"]);
     // It reads what is not there yet, or what changes, or its type has no cast.
     for columns in ["ADD c INT, ADD g INT AS (c)", "MODIFY b INT, ADD g INT AS (b)", "ADD g DOUBLE AS (a)"] {
         assert!(
@@ -152,9 +153,9 @@ fn names_of_another_time_are_found_in_the_rows_of_today() {
 #[test]
 fn what_cannot_be_asked_is_said_and_not_passed() {
     for statements in [
-        "ALTER TABLE t MODIFY b INT, ADD UNIQUE (b)",
-        "ALTER TABLE t MODIFY a DATE; ALTER TABLE t ADD UNIQUE (a)",
-        "ALTER TABLE t MODIFY d DOUBLE, ADD UNIQUE (d)",
+        "ALTER TABLE t MODIFY b YEAR, ADD UNIQUE (b)",
+        "ALTER TABLE t MODIFY a TIME; ALTER TABLE t ADD UNIQUE (a)",
+        "ALTER TABLE t MODIFY d DOUBLE(8,1), ADD UNIQUE (d)",
         "ALTER TABLE t ADD g DOUBLE AS (a + 1), ADD UNIQUE (g)",
         "ALTER TABLE t ADD g DATETIME DEFAULT NOW() UNIQUE",
         "ALTER TABLE t EXCHANGE PARTITION q WITH TABLE u; ALTER TABLE u ADD UNIQUE (a)",
@@ -189,7 +190,8 @@ fn values_that_differ_today_may_agree_once_they_are_converted() {
     }
     assert_eq!(asks("ALTER TABLE t MODIFY id VARCHAR(20) NOT NULL"), ["too-long"], "numbers stay distinct as texts");
     assert_eq!(asks("ALTER TABLE t MODIFY id VARCHAR(20) NOT NULL, ADD UNIQUE u (a)"), ["too-long", "duplicates"]);
-    assert_eq!(asks("ALTER TABLE t MODIFY id DOUBLE NOT NULL"), ["duplicates?"]);
+    assert_eq!(asks("ALTER TABLE t MODIFY id DOUBLE NOT NULL"), ["duplicates"]);
+    assert_eq!(asks("ALTER TABLE t MODIFY id DOUBLE(8,1) NOT NULL"), ["duplicates?"]);
 }
 
 #[test]

@@ -285,7 +285,8 @@ async fn whole(
             )));
         }
     }
-    if let Some(text) = rows_in_the_way(cx, &session, &source.values().irregular()).await? {
+    let checks = [source.values().irregular(), source.values().cut(&names.new)].concat();
+    if let Some(text) = rows_in_the_way(cx, &session, &checks).await? {
         return Err(failed(text));
     }
     let (checksums, columns) = source.values().checksums(&names.full(&names.table), &names.full(&names.new));
