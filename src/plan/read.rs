@@ -16,7 +16,7 @@ use super::temporary::in_one_session;
 use super::time_zone::Subject;
 use super::trace::{must_show, reaches_others, repeatable};
 use super::{
-    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, SessionStep, TableCopy,
+    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, RowsMet, SessionStep, TableCopy,
     WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
 };
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
@@ -77,6 +77,7 @@ struct Judged {
     data_checks: Vec<DataCheck>,
     late_checks: Vec<LateCheck>,
     destroys: Vec<(Loss, Rows)>,
+    rows_met: RowsMet,
 }
 
 /// What the statements so far leave for those after them.
@@ -180,10 +181,11 @@ impl<'c> Reader<'c> {
         let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
         let (data_checks, late_checks) = self.questions(written, &applied, &rows, is_changed);
         let destroys = loss::of_today(&judgement.destroys, &applied, &self.origins, database, self.catalog);
+        let rows_met = RowsMet::of(tree, text, database, &applied, &rows, &self.profile);
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        Judged { applied, judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys }
+        Judged { applied, judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys, rows_met }
     }
 
     /// What the server will do.
@@ -207,7 +209,7 @@ impl<'c> Reader<'c> {
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged { applied, mut judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys } =
+        let Judged { applied, mut judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys, rows_met } =
             judged;
         let moves = (!empty).then_some(judgement.moves);
         let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
@@ -215,6 +217,8 @@ impl<'c> Reader<'c> {
         let carried = self.local.carried(tree);
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
+        let session = self.session.before(text, dialect);
+ let shadow = ColumnChange::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = part == Part::Change;
@@ -229,7 +233,7 @@ impl<'c> Reader<'c> {
             dialect,
             // It may be the one that the statement makes.
             database: if is_database { None } else { database.map(ToOwned::to_owned) },
-            session: self.session.before(text, dialect),
+            session,
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
             names: tree
@@ -267,7 +271,9 @@ impl<'c> Reader<'c> {
             whole: None,
             empty,
             destroys,
-            new_column: ColumnChange::of(tree, text, &applied, &self.profile).filter(|_| !self.makes_trigger()),
+            no_shadow: shadow.clone().and_then(Result::err),
+            new_column: shadow.and_then(Result::ok),
+            rows_met,
             copy,
             must_show: must_show(tree, &applied),
             keeps: Keeps::by(&applied),
@@ -311,7 +317,7 @@ impl<'c> Reader<'c> {
     /// What a copying tool would be asked for.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
-        let mut copy = table_copy(tree, text, database, &self.session.before(text, written.dialect), applied)?;
+        let mut copy = table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
         if let Ok(copy) = &mut copy {
             // They are asked when the statements before have run: the table is then as the statement meets it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());

@@ -33,7 +33,7 @@ use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, Tabl
 use crate::plan::{
     Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
     Rates, Rolling, Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, beyond_reading, build, check,
-    named_again, redraft, whole_up_to,
+    defer_row_checks, named_again, redraft, whole_up_to,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -323,6 +323,7 @@ async fn decided(
     // The node that writes least can spare it most.
     let spare = connector.node(&order[0]).map_err(unseen)?;
     count_rows(connector, spare, &mut drafts, whole_up_to(&settings.policy), choices.check_timeout).await;
+    defer_row_checks(&mut drafts, &seen.sizes);
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
         // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
@@ -355,6 +356,9 @@ async fn decided(
     let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
     if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
         situation.copies = true;
+        plan = build(drafts.clone(), &situation);
+    }
+    if rows::rule_out_copies(connector, spare, &plan, &mut drafts, choices).await {
         plan = build(drafts, &situation);
     }
     plan.check_timeout = Some(choices.check_timeout);
