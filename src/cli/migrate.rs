@@ -118,6 +118,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
                         break 0;
                     }
                 }
+                Some(Request::Lock(lock)) => migration.lock(lock).await,
                 Some(Request::Recorded) => migration.note().await,
                 None => break i32::from(ExitCode::Unobservable.number()),
             },

@@ -10,11 +10,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
 use super::asked::{Asked, Prepared, PreparedText, asked};
 use super::lane::{LOOK, Lane, Reply};
-use super::{Change, EndpointState, Registration, Request};
+use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
-use crate::plan::ONE_TRANSACTION;
+use crate::plan::{ONE_TRANSACTION, OWN_SESSION, locked_tables};
 use crate::queries::{Name, SessionUse, with_row_count};
-use crate::sql::{self, Dialect, TokenKind, quote_name};
+use crate::sql::{self, Dialect, TableName, TokenKind, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
 
 /// How much a client may send ahead while it waits for an answer.
@@ -66,6 +66,8 @@ struct Client {
     savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
+    /// The engine was told of them.
+    is_fenced: bool,
     /// The client accepts progress reports for a running statement.
     hears_progress: bool,
 }
@@ -103,11 +105,15 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         wrote: false,
         savepoints: Vec::new(),
         locks: None,
+        is_fenced: false,
         hears_progress: agreed.hears_progress,
     };
     let ended = client.talk().await;
     client.wire.close().await;
     client.lane.lock().await.wire.close().await;
+    if client.is_fenced {
+        client.fence(Vec::new()).await;
+    }
     ended
 }
 
@@ -162,6 +168,7 @@ impl Client {
                 command::RESET => {
                     self.pass(&message, Kind::One).await?;
                     self.begin_anew();
+                    self.after().await?;
                 }
                 command::SET_OPTION => {
                     let mut lane = self.lane.lock().await;
@@ -224,7 +231,12 @@ impl Client {
         let plain = |asked: &Asked| {
             !matches!(
                 asked,
-                Asked::Change(_) | Asked::Bulk(_) | Asked::Prepare { .. } | Asked::Execute(_) | Asked::ExecuteText(_)
+                Asked::Change(_)
+                    | Asked::Bulk(_)
+                    | Asked::Lock
+                    | Asked::Prepare { .. }
+                    | Asked::Execute(_)
+                    | Asked::ExecuteText(_)
             )
         };
         // If several statements may not be sent at once, the node reports that itself.
@@ -262,6 +274,9 @@ impl Client {
         if let Asked::Bulk(tables) = &asked {
             return self.bulk(part, tables, &command, number).await;
         }
+        if asked == Asked::Lock {
+            self.before_lock(part.text).await?;
+        }
         self.follow(part.text, &asked);
         let mut database = None;
         let inner = match asked {
@@ -291,6 +306,29 @@ impl Client {
             }
             _ => self.lane.lock().await.command(&command, Kind::Results).await,
         }
+    }
+
+    /// Has the engine keep other writers out of the tables that the session is about to lock for writing.
+    async fn before_lock(&mut self, text: &str) -> io::Result<()> {
+        if !sql::tokens(text, self.dialect).iter().any(|token| token.is_word(text, "WRITE")) {
+            return Ok(());
+        }
+        // LOCK TABLES does the first two itself. The triggers of the fence would wait for what they release.
+        for sql in ["UNLOCK TABLES", "COMMIT", &format!("SET {OWN_SESSION} = 1")] {
+            self.lane.lock().await.ask(sql).await?;
+        }
+        let database = self.value("DATABASE()").await?;
+        self.fence(locked_tables(text, self.dialect, database.as_deref())).await;
+        Ok(())
+    }
+
+    /// Tells the engine which tables the session holds, and waits until that is in force.
+    async fn fence(&mut self, tables: Vec<TableName>) {
+        let (waiting, done) = oneshot::channel();
+        self.is_fenced = !tables.is_empty();
+        let thread = self.registration.thread;
+        let _ = self.shared.requests.send(Request::Lock(Lock { thread, tables, _waiting: waiting }));
+        let _ = done.await;
     }
 
     /// A text that was prepared, where it changes definitions, and the tables concerned.
@@ -494,8 +532,11 @@ impl Client {
         self.after().await
     }
 
-    /// Reports when rows that the client wrote are there to stay.
+    /// Reports when rows that the client wrote are there to stay, and when it has given its locks back.
     async fn after(&mut self) -> io::Result<()> {
+        if self.is_fenced && self.locks.is_none() {
+            self.fence(Vec::new()).await;
+        }
         if self.wrote && !self.lane.lock().await.is_in_transaction() {
             self.wrote = false;
             let _ = self.shared.requests.send(Request::Recorded);

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use lane::{Lane, Reply};
 
 use crate::config::{Node, Tls};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, TableName};
 use crate::wire::{Encryption, Wire};
 
 /// What clients ask of whoever runs the endpoint.
@@ -31,6 +31,18 @@ pub enum Request {
     Change(Change),
     /// Rows that a client has written are there to stay.
     Recorded,
+    /// A client is about to lock tables, or has given its locks back.
+    Lock(Lock),
+}
+
+/// What a client's session holds from now on.
+pub struct Lock {
+    /// The node's number for the session.
+    pub thread: u32,
+    /// The tables; none after UNLOCK TABLES.
+    pub tables: Vec<TableName>,
+    /// The client goes on when this is dropped.
+    _waiting: oneshot::Sender<()>,
 }
 
 /// A change that a client waits for.

@@ -9,13 +9,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::context::{Context, failed_by};
+use super::nodes::Nodes;
 use super::trial::unreplicated;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
 use crate::event::Event;
 use crate::run::Answer;
-use crate::sql::{quote_name, with_definer, without_secrets};
+use crate::sql::{Dialect, quote_name, with_definer, without_secrets};
 
 /// How long a statement may try to get its table on one node.
 const LOCAL: Duration = Duration::from_secs(60);
@@ -70,7 +71,7 @@ pub(super) async fn on_each_node(
     for node in 0..cx.nodes.len() {
         // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
         let there = match dropped {
-            Some((database, name)) => table_of(cx, node, database, name).await.map(|table| table.is_some()),
+            Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await.map(|table| table.is_some()),
             None => Ok(false),
         };
         outcome = match (there, dropped) {
@@ -138,12 +139,24 @@ pub(super) async fn drop_trigger(
     trigger: &str,
     log: Log,
 ) -> Result<(), ClusterError> {
+    let logged = is_logged(cx, node, log).await?;
+    drop_on_node(&mut cx.nodes, node, database, trigger, logged).await
+}
+
+/// The same outside of a run. `logged`: it goes into the binary log.
+pub(super) async fn drop_on_node(
+    nodes: &mut Nodes,
+    node: usize,
+    database: &str,
+    trigger: &str,
+    logged: bool,
+) -> Result<(), ClusterError> {
     let name = format!("{}.{}", quote_name(database), quote_name(trigger));
     let drop = format!("DROP TRIGGER IF EXISTS {name}");
-    match locally(cx, node, "", &drop, log).await {
+    match on_node(nodes, node, "", &drop, logged).await {
         // The account may not switch replication off. Where another node was quicker, this does nothing.
         Err(error) if error.code() == Some(NOT_ALLOWED) => {
-            let mut session = cx.nodes.session(node).await?;
+            let mut session = nodes.session(node).await?;
             session.execute(&drop, None).await?;
             session.close().await;
             return Ok(());
@@ -151,7 +164,7 @@ pub(super) async fn drop_trigger(
         done => done?,
     }
     for _ in 0..ATTEMPTS {
-        let Some(table) = table_of(cx, node, database, trigger).await? else { return Ok(()) };
+        let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(()) };
         let table = format!("{}.{}", quote_name(database), quote_name(&table));
         let create =
             |on: &str| format!("CREATE OR REPLACE TRIGGER {name} BEFORE INSERT ON {on} FOR EACH ROW BEGIN END");
@@ -162,33 +175,33 @@ pub(super) async fn drop_trigger(
             drop.clone(),
             format!("DROP TABLE IF EXISTS {name}"),
         ] {
-            locally(cx, node, "", &sql, Log::Never).await?;
+            on_node(nodes, node, "", &sql, false).await?;
         }
     }
     let why = format!("The trigger {name} is still there after it was dropped.");
-    Err(ClusterError::Interrupted { node: cx.name(node), why })
+    Err(ClusterError::Interrupted { node: nodes.name(node), why })
 }
 
 /// The table of a trigger on one node. `None` where the trigger is not.
 async fn table_of(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
     node: usize,
     database: &str,
     trigger: &str,
 ) -> Result<Option<String>, ClusterError> {
     const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? LIMIT 1";
-    cx.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
+    nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
 }
 
 /// A query that opens the table of a statement about a trigger.
-async fn opening(cx: &mut Context<'_>, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
-    let tree = parse(sql, cx.plan.dialect());
+async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
+    let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
     let table = match (tree.kind, &tree.objects[..]) {
         (Kind::CreateTrigger, [_, table, ..]) => {
             Some((table.database.clone().map(|name| name.value), table.name.value.clone()))
         }
         (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
-            let table = table_of(cx, node, &database.value, &name.value).await?;
+            let table = table_of(nodes, node, &database.value, &name.value).await?;
             table.map(|table| (Some(database.value.clone()), table))
         }
         _ => None,
@@ -237,14 +250,36 @@ pub(super) async fn locally(
     sql: &str,
     log: Log,
 ) -> Result<(), ClusterError> {
+    let logged = is_logged(cx, node, log).await?;
+    on_node(&mut cx.nodes, node, before, sql, logged).await
+}
+
+async fn is_logged(cx: &Context<'_>, node: usize, log: Log) -> Result<bool, ClusterError> {
+    if log == Log::Never {
+        return Ok(false);
+    }
+    let mut session = cx.nodes.session(node).await?;
+    let setting = binlog(cx, &mut session).await?;
+    session.close().await;
+    Ok(setting.is_empty())
+}
+
+/// The same outside of a run. `logged`: it goes into the binary log.
+pub(super) async fn on_node(
+    nodes: &mut Nodes,
+    node: usize,
+    before: &str,
+    sql: &str,
+    logged: bool,
+) -> Result<(), ClusterError> {
     /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
     const TRY_AGAIN: [u16; 4] = [1205, 1213, 1317, 1969];
     let deadline = Instant::now() + LOCAL;
     let mut wait = WAIT;
-    let open = opening(cx, node, sql).await?;
+    let open = opening(nodes, node, sql).await?;
     loop {
-        let mut session = unreplicated(&cx.nodes.connector, &cx.nodes.all[node]).await?;
-        if log == Log::ForReplicas && binlog(cx, &mut session).await?.is_empty() {
+        let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
+        if logged {
             session.query("SET SESSION sql_log_bin = 1").await?;
         }
         session.query_all(&format!("SELECT 1{before}")).await?;

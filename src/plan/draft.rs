@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::facts::TableName;
 use super::{
-    ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows,
-    RowsMet, SessionStep, TableCopy, WantedWatch,
+    ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows, RowsMet,
+    SessionStep, TableCopy, WantedWatch,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::model::Table;

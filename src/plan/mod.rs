@@ -47,7 +47,7 @@ mod unreplicated;
 mod votes;
 
 pub use alternative::alternatives;
-pub(crate) use backfill::{OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};
+pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
 pub use backfill::{Replay, ReplayedUpdate, WantedWatch, Watch};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};

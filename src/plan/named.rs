@@ -90,7 +90,7 @@ impl Procedures {
                 self.0.insert(name, (text.to_owned(), dialect));
                 None
             }
-            Kind::Call | Kind::Compound => routine(text, dialect, database, &self.0),
+            Kind::Call | Kind::Compound | Kind::Execute => routine(text, dialect, database, &self.0),
             _ => None,
         }
     }

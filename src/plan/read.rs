@@ -16,8 +16,8 @@ use super::temporary::in_one_session;
 use super::time_zone::Subject;
 use super::trace::{must_show, reaches_others, repeatable};
 use super::{
-    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, RowsMet, SessionStep, TableCopy,
-    WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
+    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, RowsMet, SessionStep,
+    TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
 };
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Lookup};
@@ -209,8 +209,18 @@ impl<'c> Reader<'c> {
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged { applied, mut judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys, rows_met } =
-            judged;
+        let Judged {
+            applied,
+            mut judgement,
+            fresh,
+            empty,
+            weighs,
+            watches,
+            data_checks,
+            late_checks,
+            destroys,
+            rows_met,
+        } = judged;
         let moves = (!empty).then_some(judgement.moves);
         let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
         let zone = subject.in_zone(self.local.time_zone(), &self.global);
@@ -218,7 +228,7 @@ impl<'c> Reader<'c> {
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
         let session = self.session.before(text, dialect);
- let shadow = ColumnChange::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
+        let shadow = ColumnChange::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = part == Part::Change;
@@ -317,7 +327,8 @@ impl<'c> Reader<'c> {
     /// What a copying tool would be asked for.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
-        let mut copy = table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
+        let mut copy =
+            table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
         if let Ok(copy) = &mut copy {
             // They are asked when the statements before have run: the table is then as the statement meets it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());

@@ -32,13 +32,14 @@ pub struct Routine {
 pub type Definitions<'a> = &'a dyn Fn(&Name) -> Option<(String, Dialect)>;
 
 impl Routine {
-    /// Reads a CALL or a block. `None` where it may do anything else than read and change rows and variables: DDL, prepared
+    /// Reads a CALL, a block, or an EXECUTE IMMEDIATE with parameters. `None` where it may do anything else than read and change rows and variables: DDL, prepared
     /// texts, settings, a call of a procedure that `definitions` does not give.
     pub fn of(sql: &str, dialect: Dialect, definitions: Definitions<'_>) -> Option<Self> {
         let mut routine = Self::default();
         match crate::ddl::parse(sql, dialect).kind {
             Kind::Call => routine.call(sql, dialect, None, definitions, 0)?,
             Kind::Compound => routine.body(sql, dialect, None, definitions, 0)?,
+            Kind::Execute => routine.body(&as_block(sql, dialect)?, dialect, None, definitions, 0)?,
             _ => return None,
         }
         Some(routine)
@@ -119,6 +120,7 @@ impl Routine {
                 }
                 (_, Kind::Query | Kind::Do) => {}
                 (_, Kind::Transaction) => self.commits = true,
+                (_, Kind::Execute) => self.body(&as_block(statement, dialect)?, dialect, home, definitions, depth)?,
                 (_, Kind::Call) => self.call(statement, dialect, home, definitions, depth)?,
                 (_, kind) if kind.class() == Class::Dml => {
                     let one =
@@ -139,6 +141,14 @@ impl Routine {
         }
         Some(())
     }
+}
+
+/// The text of `EXECUTE IMMEDIATE 'text' USING ..`, as a block that does the same. Without parameters the text is planned by itself.
+fn as_block(sql: &str, dialect: Dialect) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let [_, immediate, text, using, ..] = tokens.as_slice() else { return None };
+    let is_it = immediate.is_word(sql, "IMMEDIATE") && text.kind == TokenKind::String && using.is_word(sql, "USING");
+    is_it.then(|| format!("BEGIN NOT ATOMIC {}\n; END", text.unquoted(sql, dialect)))
 }
 
 /// What stands before the statement's own LIMIT; `None` where it has none.
@@ -194,6 +204,8 @@ mod tests {
             ("SET @x = 1, a = 2; UPDATE t SET n = @x;", Some("t")),
             ("UPDATE t SET n = 1; CALL `inner`();", Some("t w")),
             ("SELECT 1;", Some("")),
+            ("EXECUTE IMMEDIATE 'DELETE FROM t WHERE id = ?' USING a;", Some("t")),
+            ("EXECUTE IMMEDIATE 'DROP TABLE t' USING a;", None),
             ("UPDATE t SET n = 1; ALTER TABLE t ADD m INT;", None),
             ("UPDATE t SET n = 1; CALL q();", None),
             ("CALL p(2);", None),

@@ -67,7 +67,7 @@ impl Guard {
                 vec![Rejection::new(Writes::Ignoring, text)]
             }
             // The statement is an error under the old schema.
-            Self::Keep { .. } | Self::Unused { .. } => Vec::new(),
+            Self::Keep { .. } | Self::KeepInZone { .. } | Self::Unused { .. } => Vec::new(),
             Self::Key(key) => key.rejections(),
             Self::Parent(key) => key.rejections(),
         }

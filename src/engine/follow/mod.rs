@@ -23,7 +23,7 @@ use crate::failure::sentence;
 use crate::migration::{Direction, Migration, Run, Runs, Text};
 use crate::plan::{ONE_TRANSACTION, Part, beyond_reading, part, routine};
 use crate::queries::{Name, Routine, SessionUse, called};
-use crate::sql::{self, Block, Dialect, Source, Step, Token, comma_separated, program, text_of, tokens};
+use crate::sql::{self, Block, Dialect, Source, Step, Token, comma_separated, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
 const ANSWER: &str = "@galera_schema_answer";
@@ -298,20 +298,22 @@ impl Follower {
                 let text = self.text(from(3), frame).await?;
                 self.prepared.insert(name(1), (text, frame.database.clone()));
             }
-            Kind::Execute if sql::find_outside(&tokens, |token| token.is_word(sql, "USING")).is_some() => {
-                return Err(NotFollowed::unclear("It executes a text with parameters."));
-            }
             Kind::Execute => {
+                let using = sql::find_outside(&tokens, |token| token.is_word(sql, "USING"));
+                let expression = tokens.get(2..using.unwrap_or(tokens.len())).and_then(|it| text_of(sql, it));
                 let (text, database) = match is(1, "IMMEDIATE") {
-                    true => (self.text(from(2), frame).await?, frame.database.clone()),
+                    true => (self.text(expression.unwrap_or_default(), frame).await?, frame.database.clone()),
                     false => match self.prepared.get(&name(1)) {
                         Some(prepared) => prepared.clone(),
                         None => return Err(NotFollowed::unclear("Its text was not prepared in this migration.")),
                     },
                 };
+                let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
+                if let Some(using) = using {
+                    return self.with_parameters(text, from(using), &Frame { database, ..frame.clone() });
+                }
                 // It does not see the program's variables.
                 let mut outside = Frame { database, ..frame.without_locals() };
-                let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
                 Box::pin(self.simple(text, &mut outside, depth + 1)).await?;
             }
             Kind::Compound | Kind::Call => Box::pin(self.call_or_block(sql, &tree, frame, depth)).await?,
@@ -344,6 +346,19 @@ impl Follower {
                 self.push(Some(sql.to_owned()), frame);
             }
         }
+        Ok(())
+    }
+
+    /// A prepared text with parameters. Only the server can put them in, so it must hold no DDL.
+    fn with_parameters(&mut self, text: &str, using: &str, frame: &Frame) -> Result<(), NotFollowed> {
+        let literal = match frame.dialect.no_backslash_escapes {
+            true => format!("'{}'", text.replace('\'', "''")),
+            false => quote_text(text),
+        };
+        let sql = frame.alone(&format!("EXECUTE IMMEDIATE {literal} {using}"), true);
+        let routine = routine(&sql, frame.dialect, frame.database.as_deref(), &self.procedures);
+        let routine = routine.ok_or_else(|| NotFollowed::unclear("It executes a schema change with parameters."))?;
+        self.leave_to_server(sql, &routine, frame);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 //! the tool gets the answer when all nodes have it. `docs/migrate.md` has the whole order.
 
 mod client;
+mod locks;
 mod refusal;
 mod repeats;
 mod standing;
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 pub(super) use client::{ClientSession, RowsLeft, ToolRequest};
+use locks::TableLocks;
 use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
 use repeats::{CompletedChange, Repeats};
 use standing::stands;
@@ -28,11 +30,11 @@ use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
-use crate::endpoint::{Change, Endpoint, Lane, Reply};
+use crate::endpoint::{Change, Endpoint, Lane, Lock, Reply};
 use crate::event::{Event, EventSink};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{DATA_LOSS, Grant, Method, Override, Plan, When};
+use crate::plan::{DATA_LOSS, Grant, LOCK_RELEASED, Method, Override, Plan, Strategy, When};
 use crate::report::track::Board;
 use crate::run::{Outcome, RunKind, RunState};
 use crate::sql::{Dialect, tokens, without_secrets};
@@ -85,6 +87,7 @@ pub struct Migration<'a> {
     /// The same run, for the messages of its beginning and its end.
     board: Board,
     repeats: Repeats,
+    locks: TableLocks,
     /// How many statements were completed, and how many when rows were last noted.
     done: usize,
     noted: (usize, usize),
@@ -195,6 +198,7 @@ impl<'a> Migration<'a> {
             writer: None,
             board: Board::default(),
             repeats: Repeats::default(),
+            locks: TableLocks::default(),
             done: 0,
             noted: (0, 0),
             anew: false,
@@ -212,6 +216,7 @@ impl<'a> Migration<'a> {
 
     /// Gives the lease back. Why that could not be written down, where it could not.
     pub async fn end(mut self, exit_code: i32) -> Option<String> {
+        self.locks.unlock_all(self.connector).await;
         let writer = self.writer.as_mut()?;
         let (state, text) = match exit_code {
             0 => (RunState::Done, String::new()),
@@ -243,6 +248,13 @@ impl<'a> Migration<'a> {
                 tracing::info!("{error}");
             }
         }
+    }
+
+    /// Keeps other writers out of the tables that a client locks, in the place of those that it held before.
+    pub async fn lock(&mut self, lock: Lock) {
+        self.locks.unlock(self.connector, lock.thread).await;
+        let may_fence = self.settings.policy.allows(Strategy::Guards);
+        self.locks.lock(self.connector, lock.thread, lock.tables.clone(), may_fence).await;
     }
 
     /// Plans and runs what a client asks for. The answer is for the client.
@@ -321,6 +333,15 @@ impl<'a> Migration<'a> {
         }
         if plan.destroys().next().is_some() && !plan.accepts(DATA_LOSS) {
             return Err(refusal::destroys(&plan));
+        }
+        let thread = change.lane.lock().await.thread();
+        if let Some(why) = self.locks.unfenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
+            let text = format!(
+                "The session has locked tables, and other writers cannot be kept out during this change. {why}"
+            );
+            return Err(Failure::refused(text)
+                .next(format!("schema migrate --accept {LOCK_RELEASED} -- COMMAND"))
+                .into());
         }
         if plan.passes.is_empty() {
             // Nothing of it concerns the other nodes.
@@ -412,7 +433,12 @@ impl<'a> Migration<'a> {
         }
         let request = ToolRequest {
             client: at_once.then(|| client.clone()),
-            aside: endpoint.sessions().into_iter().map(|thread| (node.clone(), thread)).collect(),
+            aside: endpoint
+                .sessions()
+                .into_iter()
+                .map(|thread| (node.clone(), thread))
+                .chain(self.locks.threads())
+                .collect(),
             takes_errors: change.of_rows,
             ..request
         };

@@ -46,6 +46,8 @@ pub(super) async fn check(
             // The rules know better words.
             _ if !draft.problems.is_empty() => continue,
             Part::Change => reads(draft),
+            // The server prepares no EXECUTE.
+            Part::Rows if draft.kind == Kind::Execute => continue,
             Part::Rows if draft.sql.len() < LONGEST => reads(draft),
             // sql_mode and character sets decide how the statements after them are read.
             Part::Session => {
@@ -53,7 +55,7 @@ pub(super) async fn check(
                 let reason = match set(&mut session, &draft.sql, draft.dialect, draft.database.as_deref()).await {
                     Ok(done) => done.err().map(|does| {
                         let text = format!(
-                            "It {does}, and would do so in each session that the migration needs. Leave it out."
+                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
                         );
                         Reason::new("query-refused", text)
                     }),

@@ -1,12 +1,12 @@
 //! LOCK TABLES. A lock holds on one node, and a schema change would wait for it. A migration that locks has asked that nobody writes,
 //! so a fence on every node stands in for the lock.
 
-use super::watch::{Purpose, WantedWatch, Writes};
+use super::watch::WantedWatch;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;
 use crate::plan::{Draft, Part};
-use crate::sql::{comma_separated, tokens};
+use crate::sql::{Dialect, comma_separated, tokens};
 
 /// Gives the last statement under each lock its watches. `today` is what clients know.
 pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
@@ -17,9 +17,9 @@ pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
         let end = (start + 1..drafts.len()).find(|at| unlocks(&drafts[*at]));
         let under = &drafts[start + 1..end.unwrap_or(drafts.len())];
         let mut working = under.iter().filter(|draft| rests_on_lock(draft));
-        // One statement is atomic by itself, unless it runs in parts. A lock without an end is a migration tool's, which sends more.
+        // One statement is atomic by itself, unless it runs in parts.
         let needed = match (working.next(), working.next()) {
-            (Some(only), None) => end.is_none() || only.part == Part::Rows,
+            (Some(only), None) => only.part == Part::Rows,
             (first, _) => first.is_some(),
         };
         let Some(last) = under.iter().rfind(|draft| matches!(draft.part, Part::Change | Part::Rows)).filter(|_| needed)
@@ -28,9 +28,9 @@ pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
         };
         let (from, until) = (drafts[start].index, last.index);
         let is_known = |table: &TableName| !matches!(today.table(Some(&table.database), &table.table), Lookup::Absent);
-        let watch =
-            |table| WantedWatch { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None };
-        let watches: Vec<WantedWatch> = tables(&drafts[start]).into_iter().filter(is_known).map(watch).collect();
+        let Draft { sql, dialect, database, .. } = &drafts[start];
+        let tables = locked_tables(sql, *dialect, database.as_deref()).into_iter().filter(is_known);
+        let watches: Vec<WantedWatch> = tables.map(|table| WantedWatch::of_lock(table, from, until)).collect();
         drafts[until - 1].watches.extend(watches);
     }
 }
@@ -53,14 +53,14 @@ fn rests_on_lock(draft: &Draft) -> bool {
 }
 
 /// The tables of `LOCK TABLES a WRITE, d.b AS c READ`, each once.
-fn tables(draft: &Draft) -> Vec<TableName> {
-    let (sql, tokens) = (&draft.sql, tokens(&draft.sql, draft.dialect));
+pub(crate) fn locked_tables(sql: &str, dialect: Dialect, database: Option<&str>) -> Vec<TableName> {
+    let tokens = tokens(sql, dialect);
     let mut found: Vec<TableName> = Vec::new();
     for words in comma_separated(tokens.get(2..).unwrap_or_default()) {
-        let name = |at: usize| words.get(at).map(|token| token.unquoted(sql, draft.dialect).into_owned());
+        let name = |at: usize| words.get(at).map(|token| token.unquoted(sql, dialect).into_owned());
         let named = match words.get(1).is_some_and(|dot| dot.is_punct(b'.')) {
             true => name(0).zip(name(2)),
-            false => draft.database.clone().zip(name(0)),
+            false => database.map(ToOwned::to_owned).zip(name(0)),
         };
         found.extend(named.map(|(database, table)| TableName::new(database, table)).filter(|new| !found.contains(new)));
     }

@@ -8,7 +8,8 @@ mod watch;
 
 pub(super) use history::RowHistory;
 pub(super) use locks::locked;
+pub(crate) use locks::locked_tables;
 pub(super) use transactions::{Transactions, divided, needs, tables, units};
 pub(super) use watch::watches;
-pub(crate) use watch::{OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};
+pub(crate) use watch::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};
 pub use watch::{Replay, ReplayedUpdate, WantedWatch, Watch};

@@ -16,7 +16,7 @@ use crate::sql::quote_name;
 /// Accepting this code lets what clients write during a long backfill be lost with its source.
 const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
-const LOCK_RELEASED: &str = "lock-released";
+pub(crate) const LOCK_RELEASED: &str = "lock-released";
 /// The reason that says which writes fail, and for how long.
 pub(crate) const WRITES_FENCED: &str = "writes-fenced";
 /// A variable that is set in the sessions of the migration. The triggers let these pass.
@@ -40,6 +40,13 @@ pub struct Watch {
     /// What is run on the recorded rows. Then the fence is only up for the last moment; else all the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
+}
+
+impl Watch {
+    /// The fence that stands for a lock on a table.
+    pub(crate) fn of_lock(table: TableName) -> Self {
+        WantedWatch::of_lock(table, 0, 0).watch(0, None, "")
+    }
 }
 
 /// The UPDATEs of a backfill, to be run again on rows that clients have written.
@@ -143,6 +150,10 @@ pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement
 }
 
 impl WantedWatch {
+    pub(super) fn of_lock(table: TableName, from: usize, until: usize) -> Self {
+        Self { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None }
+    }
+
     /// The table.
     pub fn table(&self) -> &TableName {
         &self.table
@@ -247,7 +258,7 @@ impl WantedWatch {
     fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
         let records = *purpose != Purpose::Lock;
-        // The lock of a table has one name, so that it lasts over the runs of a migration tool.
+        // All locks of a table have one name, and share its triggers.
         let digest = Sha256::digest(format!("{table} {}", if records { number + 1 } else { 0 }));
         let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let name = format!("{GUARD_PREFIX}w{digest}");

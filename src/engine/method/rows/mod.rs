@@ -252,7 +252,7 @@ async fn as_written(
             }
         }
         report_started(cx, open.session.node(), statement);
-        count.add(&open.execute(&statement.execute, true).await?);
+        count.add(&open.execute(&statement.execute, looks_back(statement)).await?);
     }
     commit(&mut open.session).await?;
     open.save(cx).await?;

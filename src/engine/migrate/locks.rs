@@ -1,0 +1,123 @@
+//! LOCK TABLES of a migration tool. The lock itself is given back while a schema change runs, which would wait for it. So from LOCK to
+//! UNLOCK a fence keeps other writers out of the tables, on every node.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{ClusterError, Connector};
+use crate::engine::fence::Fence;
+use crate::engine::nodes::Nodes;
+use crate::engine::triggers;
+use crate::engine::watch::PLAIN_MODE;
+use crate::plan::Watch;
+use crate::plan::facts::TableName;
+
+/// The tables that the sessions of a tool have locked.
+#[derive(Default)]
+pub(super) struct TableLocks {
+    fence: Fence,
+    /// By the thread of the session.
+    held: BTreeMap<u32, Vec<Watch>>,
+    /// Why writers are not kept out, by the thread of the session.
+    failed: BTreeMap<u32, String>,
+}
+
+fn all_nodes(connector: &Connector) -> Result<Nodes, ClusterError> {
+    let names: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
+    Nodes::new(connector.clone(), &names)
+}
+
+impl TableLocks {
+    /// Keeps writers out of these tables for a session, or notes why that cannot be done.
+    pub(super) async fn lock(&mut self, connector: &Connector, thread: u32, tables: Vec<TableName>, may_fence: bool) {
+        let fenced = async {
+            let mut nodes = all_nodes(connector)?;
+            let fenced = self.fence_off(&mut nodes, thread, tables, may_fence).await;
+            nodes.leave().await;
+            fenced
+        };
+        if let Err(error) = fenced.await {
+            self.failed.insert(thread, error.to_string());
+        }
+    }
+
+    async fn fence_off(
+        &mut self,
+        nodes: &mut Nodes,
+        thread: u32,
+        tables: Vec<TableName>,
+        may_fence: bool,
+    ) -> Result<(), ClusterError> {
+        const IS_TABLE: &str = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ? AND table_type <> 'VIEW'";
+        for table in tables {
+            let watch = Watch::of_lock(table);
+            let is_fenced = self.is_held(&watch);
+            if !is_fenced {
+                let (observer, table) = (nodes.observer(0).await?, &watch.table);
+                // A dump locks each table that it has just made.
+                if observer.query_with(IS_TABLE, (&table.database, &table.table)).await?.is_empty()
+                    || observer.query(&format!("SELECT 1 FROM {} LIMIT 1", table.quoted())).await?.is_empty()
+                {
+                    continue;
+                }
+            }
+            if !may_fence {
+                return Err(ClusterError::Unsupported(
+                    "The policy forbids triggers (`forbid` has `guards`).".to_owned(),
+                ));
+            }
+            self.held.entry(thread).or_default().push(watch.clone());
+            self.fence.raise(nodes, &watch.name).await?;
+            for node in (0..nodes.len()).filter(|_| !is_fenced) {
+                for trigger in &watch.triggers {
+                    triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, false).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_held(&self, watch: &Watch) -> bool {
+        self.held.values().flatten().any(|held| held.name == watch.name)
+    }
+
+    /// Lets writers in again. The triggers do nothing from then on, so one that cannot be dropped only gets a warning.
+    pub(super) async fn unlock(&mut self, connector: &Connector, thread: u32) {
+        self.failed.remove(&thread);
+        let mut ended = self.held.remove(&thread).unwrap_or_default();
+        ended.retain(|watch| !self.is_held(watch));
+        for watch in &ended {
+            self.fence.lower(&watch.name).await;
+        }
+        if self.held.is_empty() {
+            std::mem::take(&mut self.fence).close().await;
+        }
+        let Ok(mut nodes) = all_nodes(connector) else { return };
+        for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
+            for node in 0..nodes.len() {
+                if let Err(error) =
+                    triggers::drop_on_node(&mut nodes, node, &trigger.database, &trigger.name, false).await
+                {
+                    tracing::warn!("The trigger {}.{} could not be dropped: {error}", trigger.database, trigger.name);
+                }
+            }
+        }
+        nodes.leave().await;
+    }
+
+    /// Ends all locks.
+    pub(super) async fn unlock_all(&mut self, connector: &Connector) {
+        while let Some(thread) = self.held.keys().next().copied() {
+            self.unlock(connector, thread).await;
+        }
+    }
+
+    /// Why other writers are not kept out of what a session has locked.
+    pub(super) fn unfenced(&self, thread: u32) -> Option<&str> {
+        self.failed.get(&thread).map(String::as_str)
+    }
+
+    /// The sessions that hold the fence, by node and thread.
+    pub(super) fn threads(&self) -> impl Iterator<Item = (String, u64)> {
+        self.fence.threads()
+    }
+}
