@@ -12,7 +12,14 @@ use crate::ddl::Verdict;
 pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) -> Vec<Pass> {
     let mut passes: Vec<Pass> = Vec::new();
     let mut rolling: Vec<&PlannedStatement> = Vec::new();
-    for statement in statements.into_iter().filter(|statement| statement.touches_cluster()) {
+    for statement in statements {
+        // A query or a condition sees what the statements before it have left, so these are complete by then.
+        if statement.steps.iter().any(|step| !step.constant) {
+            rolling.clear();
+        }
+        if !statement.touches_cluster() {
+            continue;
+        }
         // A transaction is one pass, which is there as a whole or not at all.
         let unit = statement.rows.as_ref().map(|rows| rows.unit);
         let same = |pass: &&mut Pass| pass.method == Method::Rows && pass.statements.first().copied() == unit;

@@ -247,7 +247,8 @@ impl RowHistory {
                 }
             }
             if let Some((from, in_use)) = fence {
-                watches.push(WantedWatch { table, from, until: index, purpose: purpose(in_use), fenced, replay: None });
+                let watch = WantedWatch { table, from, until: index, purpose: purpose(in_use), fenced, replay: None };
+                watches.extend((!watches.contains(&watch)).then_some(watch));
             }
         }
         watches

@@ -333,12 +333,14 @@ async fn a_service_takes_several_clients() -> Result<(), Error> {
     Ok(())
 }
 
-/// A server undoes a whole UPDATE when a row does not fit. One that runs in parts goes on from there, so that no row changes twice.
+/// A server undoes a whole UPDATE when a row does not fit. With a trigger its parts cannot be tried first: it goes on from that row, so
+/// that no row changes twice.
 async fn what_was_refused_half_way_goes_on_there() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "half").await;
     let made = "create table t (id int primary key, n tinyint not null); insert into t select seq, if(seq = 59000, 127, 1) from seq_1_to_60000";
     sandbox.nodes()[0].execute_in("half", made).await?;
+    sandbox.nodes()[0].execute_in("half", "create trigger seen after update on t for each row do 1").await?;
     let mut command = Command::new("/usr/bin/mariadb");
     command.arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
     command.args(["-h{host}", "-P{port}", "half", "-e", "update t set n = n + 1"]);

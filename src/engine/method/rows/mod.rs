@@ -6,6 +6,7 @@
 
 mod marks;
 mod parts;
+mod preflight;
 pub(in crate::engine) mod replay;
 mod sweep;
 mod throttle;
@@ -109,7 +110,10 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
                 as_written(cx, &mut open, &marks, statements, mark).await
             }
             (None, Some(rows)) if needs_parts(cx, &mut open, first, rows, attempt).await? => {
-                parts::run(cx, &mut open, &marks, first, None).await
+                match preflight::run(cx, &mut open, first).await {
+                    Ok(()) => parts::run(cx, &mut open, &marks, first, None).await,
+                    Err(error) => Err(error),
+                }
             }
             _ => match transaction(cx, &mut open, &marks, statements, mark, attempt == 0).await {
                 Err(error) if lost(&error) && attempt < TRIES => {
