@@ -188,9 +188,12 @@ fn number(old: &ColumnType, column: &str) -> Option<String> {
 fn to_number(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversion> {
     let (floats, was_float) = (matches!(new.base, T::Float | T::Double), matches!(old.base, T::Float | T::Double));
     let (number, junk) = if is_text(&old.base) {
-        let fraction = if new.base.is_integer() { "" } else { "([.][0-9]{0,30})?" };
+        let digits = match new.base.is_integer() {
+            true => "[0-9]{1,30}",
+            false => "([0-9]{1,20}([.][0-9]{0,20})?|[.][0-9]{1,20})([eE][-+]?0?[0-9])?",
+        };
         let number = format!("CAST({column} AS {})", if floats { "DOUBLE" } else { "DECIMAL(65,30)" });
-        (number, Some(format!("{column} NOT REGEXP '^ *[-+]?[0-9]{{1,30}}{fraction} *$'")))
+        (number, Some(format!("{column} NOT REGEXP '^ *[-+]?{digits} *$'")))
     } else {
         (number(old, column)?, None)
     };

@@ -9,7 +9,7 @@ use super::compat::render::{definition, own_checks, qualified};
 use super::conversion::{
     Conversion, conversion, depends_on_zone, lenient, may_be_misprinted, mode_words, stored, unlisted_mode,
 };
-use super::model::{Applied, Catalog, Column, ColumnDefault, Table, Visibility};
+use super::model::{Applied, Catalog, Column, ColumnDefault, ColumnType, Table, Visibility};
 use super::{Moves, ServerProfile, SplitPart};
 use crate::sql::{quote_name as quote, quote_text};
 
@@ -129,6 +129,8 @@ fn shadowed(
         };
         let assigned = |column: String| convert(&column).map(|it| if it.assignable { column } else { it.value });
         let Conversion { value, irregular, .. } = convert(&shown)?;
+        let nulls = (old.nullable && !new.nullable).then(|| format!("{shown} IS NULL"));
+        let irregular = irregular.into_iter().chain(nulls).reduce(|one, other| format!("{one} OR {other}"));
         add.push(format!("ADD COLUMN {} AFTER {shown}", definition(after, &hide(new, &name)?)));
         fill.push(format!("{hidden} = {}", assigned(shown.clone())?));
         stale.push(format!("NOT (CAST({} AS BINARY) <=> CAST({value} AS BINARY))", stored(to, &hidden)));
@@ -224,17 +226,36 @@ fn unlike(old: &Column, new: &Column) -> Option<&'static str> {
         ColumnDefault::Literal(text) if !by_place(column) => text.trim_matches('\'').parse::<f64>().ok(),
         _ => None,
     };
+    // A roll is the quicker way for what keeps its type.
+    let retyped = old.data_type.base != new.data_type.base && !by_place(old) && !by_place(new);
+    let must_be_named = |column: &Column| !column.nullable && column.default == ColumnDefault::None;
+    let takes_plain = |column: &Column, other: &Column| match amount(other) {
+        Some(amount) => holds(&column.data_type, amount),
+        None => has_none(other) && column.nullable,
+    };
     let defaults = old.default == new.default
         || has_none(old) && has_none(new)
         || amount(old).is_some() && amount(old) == amount(new)
-        || takes(old, &new.default) && takes(new, &old.default);
+        || takes(old, &new.default) && takes(new, &old.default)
+        || retyped && (must_be_named(old) || must_be_named(new) || takes_plain(old, new) && takes_plain(new, old));
     if mixed {
         Some("changes between a number and members, and a client's 1 would mean two things")
-    } else if old.nullable && !new.nullable {
-        Some("becomes NOT NULL. Change its type first, and make it NOT NULL in a second statement")
+    } else if old.nullable && !new.nullable && !retyped {
+        Some("becomes NOT NULL. Do that in a statement of its own")
     } else {
         (!defaults).then_some("gets another default. Change its type first, and its default in a second statement")
     }
+}
+
+/// Whether a type surely takes a number.
+fn holds(data_type: &ColumnType, amount: f64) -> bool {
+    let digits = format!("{:.0}", amount.abs()).len() as u64;
+    let room = match &data_type.base {
+        base if base.is_integer() => data_type.integer_range().1.to_string().len() as u64 - 1,
+        BaseType::Decimal => data_type.length.unwrap_or(10).saturating_sub(data_type.decimals.unwrap_or(0).into()),
+        _ => 0,
+    };
+    digits <= room && (amount >= 0.0 || !data_type.unsigned)
 }
 
 /// The column under another name, invisible unless a query names it. Such a column needs a default, which the backfill and the
@@ -311,7 +332,10 @@ mod tests {
             ("MODIFY z VARCHAR(20)", true),
             ("MODIFY v TIMESTAMP NULL", true),
             ("MODIFY s INT NOT NULL", false),
-            ("MODIFY v INT NOT NULL", false),
+            ("MODIFY v INT NOT NULL", true),
+            ("MODIFY v INT NOT NULL DEFAULT 0", false),
+            ("MODIFY v VARCHAR(9) NOT NULL", false),
+            ("MODIFY z DECIMAL(12,2) DEFAULT 0.00", true),
             ("MODIFY v INT DEFAULT 5", false),
             ("MODIFY s ENUM('x','a','b') NOT NULL DEFAULT 'a'", false),
             ("MODIFY e ENUM('x','a','b') DEFAULT 'b'", true),

@@ -67,6 +67,7 @@ const TYPES: &[(&str, &str, &str)] = &[
     ("CHAR(5)", "'a','b  '", "TEXT"),
     ("INT(5) ZEROFILL NOT NULL", "7,12345", "CHAR(10) NOT NULL"),
     ("INT NOT NULL DEFAULT 0", "7,-1", "DECIMAL(14,2) NOT NULL DEFAULT 0"),
+    ("INT", "7,-1", "DECIMAL(14,2) NOT NULL"),
     ("FLOAT", "1.1,1234567.8", "VARCHAR(30)"),
     ("DATETIME NOT NULL", "'2026-01-31 10:11:12'", "BIGINT NOT NULL"),
 ];
@@ -121,7 +122,7 @@ async fn the_migrations_settings_decide() -> Result<(), String> {
         "INSERT INTO t SELECT 1 + seq % 2, seq * 1.1, ELT(1 + seq % 3, '1.5x', '99999999999', '7'), '2020-01-01 12:00', \
          '2024-01-01' FROM seq_1_to_3000",
         "CREATE TABLE untidy (id INT PRIMARY KEY, c VARCHAR(20))",
-        "INSERT INTO untidy VALUES (1, '12'), (2, '1e2')",
+        "INSERT INTO untidy VALUES (1, '2020-01-05'), (2, '2020/01/05')",
     ] {
         node.execute_in("nc_set", sql).await.unwrap();
     }
@@ -135,9 +136,9 @@ async fn the_migrations_settings_decide() -> Result<(), String> {
     assert_eq!(node.value(values).await.unwrap().as_deref(), Some(expected));
     assert_same_rows(&sandbox, "nc_set.t").await;
     // The server takes it, in a way that is not on the list.
-    let refused = apply("ALTER TABLE untidy MODIFY c DECIMAL(9,2)").expect_code(3).stderr;
+    let refused = apply("ALTER TABLE untidy MODIFY c DATE").expect_code(3).stderr;
     let refused = refused.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(refused.contains("A shadow column will not do") && refused.contains("(2, 1e2)"), "{refused}");
+    assert!(refused.contains("A shadow column will not do") && refused.contains("(2, 2020/01/05)"), "{refused}");
     assert_eq!(left(&sandbox, "nc_set").await, None);
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::proof::rows_in_the_way;
+use super::proof::{not_begun, rows_in_the_way};
 use super::{rows, toi};
 use crate::cluster::ClusterError;
 use crate::engine::context::{Context, answer, failed};
@@ -62,7 +62,7 @@ impl<'a> NewColumn<'a> {
                 return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
             if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {
-                return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+                return Ok(Answer::Failed(not_begun(&text)));
             }
             rows::forget_mark(cx, statement.index).await?;
             match toi::send_quietly(cx, statement.index, change.add.clone(), before).await {

@@ -5,9 +5,19 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Rows};
 use crate::engine::context::Context;
 use crate::plan::LateCheck;
+use crate::run::{Fault, FaultKind};
 
 /// How long one question to all rows may take. As long as it takes, in effect: hours of copying hang on it.
 pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// The run stops before it has begun the statement, because of what [`rows_in_the_way`] has found.
+pub(super) fn not_begun(found: &str) -> Fault {
+    let text = format!(
+        "The statement was not begun. Fix its rows and run `schema resume`, or run `schema abort` and apply it with \
+         `--method toi`. {found}"
+    );
+    Fault::new(FaultKind::Refused, text)
+}
 
 /// What the first question finds that finds a row, in sentences. `before` sets up the session.
 pub(super) async fn rows_in_the_way(

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub(in crate::engine) use tool::tool_version;
 pub(in crate::engine) use traces::leftovers;
 
-use super::proof::{ask_all_rows, rows_in_the_way};
+use super::proof::{ask_all_rows, not_begun, rows_in_the_way};
 use super::toi;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::{Settings, Table};
@@ -155,9 +155,8 @@ impl Source {
         let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
         let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;
         let (sql_mode, foreign_key_checks): (String, u16) = (row.get(0)?, row.get(1)?);
-        let refused = |text: String| Fault::new(FaultKind::Refused, text);
         if let Some(why) = against_mode(&sql_mode) {
-            return Err(refused(why));
+            return Err(Fault::new(FaultKind::Refused, why));
         }
         let observer = cx.observer(0).await?;
         let mut settings = Settings::of(observer.version()?);
@@ -167,7 +166,7 @@ impl Source {
             tables.ok_or_else(|| failed(format!("The definition of {} could not be read.", names.table)))?;
         let source = Self { before, after, settings, sql_mode, foreign_key_checks };
         let found = rows_in_the_way(cx, &source.session(), &source.values().irregular()).await?;
-        found.map_or(Ok(source), |text| Err(refused(text)))
+        found.map_or(Ok(source), |text| Err(not_begun(&text)))
     }
 
     fn values(&self) -> Values<'_> {
