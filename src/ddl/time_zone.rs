@@ -1,7 +1,7 @@
 //! What of a statement comes out differently in another time zone.
 //!
 //! A TIMESTAMP is kept in UTC and converted from and to the zone of the session. Each case was measured on 10.11.19;
-//! `tests/live/rolls.rs` holds them.
+//! `tests/live/alike.rs` holds them.
 
 use super::Moves;
 use super::ast::{BaseType, Body, CreateSource, Kind, Operation, PartitionMethod, Statement, is_clock};

@@ -217,7 +217,8 @@ pub(super) async fn unguard(cx: &mut Context<'_>) -> Answer {
 async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -> Result<(), ClusterError> {
     for node in 0..cx.nodes.len() {
         let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
-        remove(cx, node, ours).await?;
+        // What rejects rows goes before what lets valid ones pass.
+        remove(cx, node, ours.rev()).await?;
     }
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
         let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));

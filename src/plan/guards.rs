@@ -26,8 +26,8 @@ impl TableGuards {
         let digest = Sha256::digest(table.to_string());
         let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let mut tables = Vec::new();
-        // By place, table and moment.
-        let mut bodies: BTreeMap<(bool, bool, TableName, &'static str), String> = BTreeMap::new();
+        // In the order in which they are made: what lets a valid row pass comes before what would reject it.
+        let mut bodies: BTreeMap<(bool, bool, bool, TableName, &'static str), String> = BTreeMap::new();
         for guard in guards {
             let name = format!("{GUARD_PREFIX}{digest}_{}", tables.len() + 1);
             let full = format!("{}.{}", quote(home), quote(&name));
@@ -37,7 +37,9 @@ impl TableGuards {
                     || table.clone(),
                     |(database, name)| TableName::new(database.unwrap_or_else(|| table.database.clone()), name),
                 );
-                let body = bodies.entry((piece.local, !is_own, on, piece.moment)).or_default();
+                let body = bodies
+                    .entry((piece.local, !is_own, piece.moment.starts_with("AFTER"), on, piece.moment))
+                    .or_default();
                 *body = format!("{body} {}", piece.sql);
             }
             if let Some(columns) = guard.table() {
@@ -46,7 +48,7 @@ impl TableGuards {
             }
         }
         let (mut triggers, mut local) = (Vec::new(), Vec::new());
-        for (number, ((of_changed, _, on, moment), body)) in bodies.into_iter().enumerate() {
+        for (number, ((of_changed, _, _, on, moment), body)) in bodies.into_iter().enumerate() {
             let name = format!("{GUARD_PREFIX}{digest}_{}", number + 1);
             // A new trigger runs after those that are there, and sees what they have made of the row.
             let create = format!(

@@ -276,7 +276,7 @@ impl<'c> Reader<'c> {
             after: applied.after.clone(),
             leaves: Vec::new(),
             rolling: rolling(tree, text, &applied, &self.profile),
-            preparation: preparation(tree, text, &applied),
+            preparation: preparation(tree, text, &applied, dialect),
             way_back: way_back(tree, text, &applied, database),
             data_checks,
             late_checks,

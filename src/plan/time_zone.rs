@@ -2,7 +2,7 @@
 //!
 //! TOI does not carry the zone of a session to the other nodes. A statement that reads the zone before it is replicated, as
 //! `SET STATEMENT time_zone` does, takes it along, but then the zone stays in the applier thread and spoils later statements
-//! of anybody. No other variable stays there (measured on 10.11.19; `tests/live/rolls.rs`).
+//! of anybody. No other variable stays there (measured on 10.11.19; `tests/live/alike.rs`).
 
 use super::facts::{NodeObservation, nodes_by, on_nodes};
 use super::named::read_by;

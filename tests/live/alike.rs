@@ -1,11 +1,20 @@
-//! Columns whose values each node would compute for itself: after `schema apply` all nodes hold the same rows.
+//! Statements that each node would run in its own way: after `schema apply` all nodes hold the same rows, or nothing has changed.
 
 use libtest_mimic::Trial;
 
-use super::support::{Shared, database, schema, shared, trial};
+use super::guards::impatient;
+use super::support::{Shared, database, schema, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    vec![trial("alike::all_nodes_get_the_same_rows", all_nodes_get_the_same_rows)]
+    vec![
+        trial("alike::all_nodes_get_the_same_rows", all_nodes_get_the_same_rows),
+        trial("alike::no_time_zone_stays_in_an_applier", no_time_zone_stays_in_an_applier),
+        trial(
+            "alike::rows_of_one_node_are_neither_written_nor_converted",
+            rows_of_one_node_are_neither_written_nor_converted,
+        ),
+        trial("alike::the_key_of_a_foreign_key_gives_way", the_key_of_a_foreign_key_gives_way),
+    ]
 }
 
 /// What is added to a table with a primary key.
@@ -85,5 +94,105 @@ async fn all_nodes_get_the_same_rows() -> Result<(), String> {
     // The reason for it all.
     let found = digests(&sandbox, "plain", "id, n, HEX(name)").await;
     assert!(!are_equal(&found), "A plain ALTER TABLE numbers the rows alike, so this test shows nothing: {found:?}");
+    Ok(())
+}
+
+/// What a query says on each node.
+async fn answers(sandbox: &Shared, sql: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for node in sandbox.nodes() {
+        let sql = format!("SET STATEMENT wsrep_sync_wait = 1, time_zone = '+00:00' FOR {sql}");
+        found.push(node.value(&sql).await.unwrap().unwrap_or_default());
+    }
+    found
+}
+
+async fn no_time_zone_stays_in_an_applier() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "zones").await;
+    let run = async |sql: &str| sandbox.nodes()[0].execute_in("zones", sql).await.unwrap();
+    run("CREATE TABLE t (id INT PRIMARY KEY, dt DATETIME)").await;
+    run("INSERT INTO t VALUES (1, '2020-01-01 12:00:00')").await;
+    let config = crate::resume::quick_config(&sandbox);
+    let apply = |sql: &str| schema_with(config.path(), &["apply", "--yes", "--database", "zones", "-e", sql]);
+    apply(
+        "SET STATEMENT time_zone = '+05:45' FOR ALTER TABLE t ADD n INT; SET time_zone = '+02:45'; ALTER TABLE t ADD made \
+         DATETIME NOT NULL DEFAULT NOW(); ALTER TABLE t ADD ts TIMESTAMP NULL DEFAULT '2020-01-01 12:00:00'",
+    )
+    .expect_code(0);
+    let row = "SELECT CONCAT(ts, ' ', ROUND(TIMESTAMPDIFF(MINUTE, NOW(), made) / 15)) FROM zones.t";
+    assert_eq!(answers(&sandbox, row).await, ["2020-01-01 09:15:00 11"; 3]);
+    let event = apply("SET time_zone = '+02:45'; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 1").expect_code(3);
+    assert!(event.stderr.contains("SET time_zone = DEFAULT"), "{}", event.stderr);
+    // The applier threads take turns.
+    for _ in 0..8 {
+        run("CREATE OR REPLACE TABLE later (ts TIMESTAMP NULL DEFAULT '2020-01-01 12:00:00')").await;
+        let sql = "SELECT column_default FROM information_schema.columns WHERE table_schema = 'zones' AND table_name = 'later'";
+        answers(&sandbox, "SELECT COUNT(*) FROM zones.t").await;
+        let found = answers(&sandbox, sql).await;
+        assert!(are_equal(&found), "{found:?}");
+    }
+    run("ALTER TABLE t DROP ts").await;
+    let other = &sandbox.nodes()[2];
+    other.execute("SET GLOBAL time_zone = '+05:45'").await.unwrap();
+    let (depends, free) = (apply("ALTER TABLE t MODIFY dt TIMESTAMP NULL"), apply("ALTER TABLE t ADD m INT"));
+    other.execute("SET GLOBAL time_zone = DEFAULT").await.unwrap();
+    assert!(depends.expect_code(3).stderr.contains("05:45/05:45"));
+    free.expect_code(0);
+    Ok(())
+}
+
+async fn rows_of_one_node_are_neither_written_nor_converted() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "engines").await;
+    let run = async |sql: &str| sandbox.nodes()[0].execute_in("engines", sql).await.unwrap();
+    run("CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM").await;
+    run("CREATE TABLE log (id INT) ENGINE=Aria").await;
+    run("CREATE TABLE t (id INT PRIMARY KEY)").await;
+    run("CREATE TRIGGER r AFTER DELETE ON t FOR EACH ROW INSERT INTO log VALUES (OLD.id)").await;
+    run("INSERT INTO m VALUES (1)").await;
+    answers(&sandbox, "SELECT COUNT(*) FROM engines.t").await;
+    let apply = |sql: &str| schema(&sandbox, &["apply", "--yes", "--database", "engines", "-e", sql]);
+    for (sql, why) in [
+        ("INSERT INTO m VALUES (2)", "MyISAM"),
+        ("DELETE FROM t", "engines.log"),
+        ("CREATE TABLE n ENGINE=MEMORY SELECT * FROM t", "MEMORY"),
+        ("ALTER TABLE m ENGINE=InnoDB", "mariadb-dump"),
+        ("INSERT INTO t SELECT * FROM m", "mariadb-dump"),
+    ] {
+        let refused = apply(sql).expect_code(3);
+        assert!(refused.stderr.contains(why), "{sql}: {}", refused.stderr);
+    }
+    for node in &sandbox.nodes()[1..] {
+        node.execute_in("engines", "INSERT INTO m VALUES (1)").await.unwrap();
+    }
+    apply("ALTER TABLE m ENGINE=InnoDB; INSERT INTO m VALUES (2)").expect_code(0);
+    assert_eq!(answers(&sandbox, "SELECT SUM(id) FROM engines.m").await, ["3"; 3]);
+    Ok(())
+}
+
+async fn the_key_of_a_foreign_key_gives_way() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "implicit").await;
+    let run = async |sql: &str| sandbox.nodes()[0].execute_in("implicit", sql).await.unwrap();
+    run("CREATE TABLE p (id INT PRIMARY KEY)").await;
+    run("CREATE TABLE c (id INT PRIMARY KEY, a INT, b INT, FOREIGN KEY (a) REFERENCES p (id))").await;
+    run("INSERT INTO c (id) SELECT seq FROM seq_1_to_5000").await;
+    let config = impatient(&sandbox);
+    // Each is a migration of its own.
+    for sql in [
+        "ALTER TABLE c ADD CONSTRAINT fb FOREIGN KEY (b) REFERENCES p (id)",
+        "ALTER TABLE c ADD n INT, ADD CONSTRAINT fn FOREIGN KEY (n) REFERENCES p (id) ON DELETE RESTRICT",
+        "CREATE INDEX a ON c (a, id); CREATE INDEX by_b ON c (b); CREATE INDEX by_n ON c (n)",
+    ] {
+        schema_with(config.path(), &["apply", "--yes", "--database", "implicit", "-e", sql]).expect_code(0);
+    }
+    answers(&sandbox, "SELECT COUNT(*) FROM implicit.p").await;
+    let keys = "SELECT GROUP_CONCAT(index_name, '.', column_name ORDER BY index_name, seq_in_index) FROM \
+                information_schema.statistics WHERE table_schema = 'implicit' AND table_name = 'c'";
+    assert_eq!(answers(&sandbox, keys).await, ["a.a,a.id,by_b.b,by_n.n,PRIMARY.id"; 3]);
+    let rules = "SELECT GROUP_CONCAT(constraint_name, ' ', delete_rule ORDER BY constraint_name) FROM \
+                 information_schema.referential_constraints WHERE constraint_schema = 'implicit' AND constraint_name LIKE 'f_'";
+    assert_eq!(answers(&sandbox, rules).await, ["fb RESTRICT,fn RESTRICT"; 3]);
     Ok(())
 }

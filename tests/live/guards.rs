@@ -20,6 +20,8 @@ pub fn tests() -> Vec<Trial> {
         trial("guards::each_condition_is_kept", each_condition_is_kept),
         trial("guards::no_duplicate_comes_from_two_nodes", no_duplicate_comes_from_two_nodes),
         trial("guards::no_row_loses_its_parent", no_row_loses_its_parent),
+        trial("guards::upserts_and_ignore_pass", upserts_and_ignore_pass),
+        trial("guards::deletes_cascade_on_every_node", deletes_cascade_on_every_node),
         trial("guards::a_wider_primary_key_loses_no_update", a_wider_primary_key_loses_no_update),
         trial("guards::a_column_that_only_some_nodes_have", a_column_that_only_some_nodes_have),
         trial("guards::a_killed_run_leaves_no_trigger", a_killed_run_leaves_no_trigger),
@@ -27,7 +29,7 @@ pub fn tests() -> Vec<Trial> {
 }
 
 /// A configuration under which nothing but definitions goes by TOI.
-fn impatient(sandbox: &Sandbox) -> tempfile::NamedTempFile {
+pub fn impatient(sandbox: &Sandbox) -> tempfile::NamedTempFile {
     let file = quick_config(sandbox);
     let toml = std::fs::read_to_string(file.path()).unwrap();
     std::fs::write(file.path(), toml.replace("max_stall = \"5s\"", "max_stall = \"1ms\"")).unwrap();
@@ -77,11 +79,13 @@ struct Writes<'a> {
     bad: &'a [(&'a str, u16)],
     /// Once the triggers are there. It succeeds or gets this error, as others have written meanwhile.
     open: &'a [(&'a str, u16)],
+    /// The guards may reject valid statements.
+    consent: bool,
 }
 
 /// Changes a table while clients write through the balancer. How often each open statement has succeeded.
 async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize> {
-    let Writes { good, bad, open } = writes;
+    let Writes { good, bad, open, consent } = *writes;
     let succeeded: Vec<AtomicUsize> = open.iter().map(|_| AtomicUsize::new(0)).collect();
     for node in sandbox.nodes() {
         // What the test has just filled is on every node before anybody writes there.
@@ -90,7 +94,7 @@ async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize>
     let config = impatient(sandbox);
     let phase = Arc::new(AtomicU8::new(0));
     let (path, text, now) = (config.path().to_owned(), sql.to_owned(), Arc::clone(&phase));
-    let run = tokio::task::spawn_blocking(move || follow(&path, &text, &now));
+    let run = tokio::task::spawn_blocking(move || follow(&path, &text, consent, &now));
     // By statement: the nodes on which it was refused while schemas were mixed.
     let refused: Mutex<BTreeMap<&str, BTreeSet<u16>>> = Mutex::default();
     let client = async || {
@@ -109,12 +113,12 @@ async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize>
                     Err(error) => panic!("{sql}: {error}"),
                 }
             }
-            for sql in *good {
+            for sql in good {
                 if let Err(mysql_async::Error::Server(error)) = conn.query_drop(*sql).await {
                     assert!([1205, 1213].contains(&error.code), "{sql}: {error}");
                 }
             }
-            for (sql, code) in *bad {
+            for (sql, code) in bad {
                 let at = phase.load(Ordering::Relaxed);
                 if !(GUARDED..=MIXED).contains(&at) {
                     break;
@@ -138,7 +142,7 @@ async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize>
     tokio::join!(client(), client(), client());
     let (code, reason) = run.await.unwrap();
     assert_eq!(code, 0, "{sql}: {reason}");
-    for (sql, _) in *bad {
+    for (sql, _) in bad {
         let nodes = refused.lock().unwrap().get(sql).map_or(0, BTreeSet::len);
         assert!(nodes >= 2, "refused on {nodes} node(s): {sql}");
     }
@@ -146,8 +150,9 @@ async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize>
 }
 
 /// Runs the program, and shows where it is.
-fn follow(config: &Path, sql: &str, phase: &AtomicU8) -> (i32, String) {
-    let mut run = Running::start(config, &["apply", "--yes", "-e", sql]);
+fn follow(config: &Path, sql: &str, consent: bool, phase: &AtomicU8) -> (i32, String) {
+    let accept: &[&str] = if consent { &["--accept", "writes-rejected"] } else { &[] };
+    let mut run = Running::start(config, &[&["apply", "--yes", "-e", sql], accept].concat());
     for (kind, times, now) in [("guarded", 1, GUARDED), ("drained", 2, MIXED), ("admitted", 1, LATE)] {
         if !run.until(kind, times) {
             break;
@@ -228,7 +233,10 @@ async fn each_condition_is_kept() -> Result<(), Error> {
         ("insert into gu_all.t (filled, free, money) values (1, 1, 12345.6)", 1264),
         ("insert into gu_all.t (filled, free, score) values (1, 1, 50)", 4025),
     ];
-    change(&sandbox, sql, &Writes { good: &good, bad: &bad, ..Writes::default() }).await;
+    // 'é' is valid before and after, so the plan asks.
+    let asks = schema_with(impatient(&sandbox).path(), &["apply", "--yes", "-e", sql]).expect_code(3);
+    assert!(asks.stderr.contains("--accept writes-rejected"), "{}", asks.stderr);
+    change(&sandbox, sql, &Writes { good: &good, bad: &bad, consent: true, ..Writes::default() }).await;
     same_rows(&sandbox, "gu_all.t").await;
     assert!(assert_equal(&sandbox, "gu_all.t").await.contains("money decimal(10,4)"));
     assert_eq!(left(&sandbox).await, Vec::<String>::new());
@@ -312,6 +320,70 @@ async fn no_row_loses_its_parent() -> Result<(), Error> {
     Ok(())
 }
 
+async fn upserts_and_ignore_pass() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    database(&sandbox, "gu_upsert").await;
+    let node = &sandbox.nodes()[0];
+    node.execute(
+        "create table gu_upsert.t (id int primary key auto_increment, u int, n int not null default 0, key (u))",
+    )
+    .await?;
+    node.execute("insert into gu_upsert.t (id, u) select seq, seq from mysql.seq_1_to_5000").await?;
+    let writes = Writes {
+        open: &[
+            ("/* app */ insert into gu_upsert.t (u, n) values (17, 1) on duplicate key update n = n + values(n)", 1213),
+            ("insert ignore into gu_upsert.t (id, u) values (9000, 18)", 1213),
+            ("update ignore gu_upsert.t set u = 19 where id = 20", 1213),
+            // No trigger can make these two right on a node without the key: they fail there, and never pass wrongly.
+            ("insert into gu_upsert.t (id, u) values (9001, 21) on duplicate key update id = values(id)", 1062),
+            ("replace into gu_upsert.t (id, u) values (9002, 22)", 1062),
+        ],
+        ..Writes::default()
+    };
+    let succeeded = change(&sandbox, "alter table gu_upsert.t add unique key uu (u)", &writes).await;
+    assert!(succeeded.iter().all(|count| *count > 0), "{succeeded:?}");
+    same_rows(&sandbox, "gu_upsert.t").await;
+    let rows = "select group_concat(id, ':', u, ':', n order by id) from gu_upsert.t where u between 17 and 22";
+    let expected = format!("17:17:{},18:18:0,19:19:0,20:20:0,9001:21:0,9002:22:0", succeeded[0]);
+    assert_eq!(value(&sandbox, rows).await, expected);
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn deletes_cascade_on_every_node() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    database(&sandbox, "gu_cascade").await;
+    let run = async |sql: &str| sandbox.nodes()[0].execute_in("gu_cascade", sql).await;
+    for parent in ["p", "q"] {
+        run(&format!("create table {parent} (id int primary key) select seq id from mysql.seq_1_to_5000")).await?;
+    }
+    run("create table c (id int primary key, p int, q int, at datetime default '2020-01-01' on update now(), key (p), key (q))")
+        .await?;
+    run("insert into c (id, p, q) select seq, seq, seq from mysql.seq_1_to_5000").await?;
+    let sql = "alter table gu_cascade.c add foreign key (p) references gu_cascade.p (id) on delete cascade, add foreign key (q) \
+               references gu_cascade.q (id) on delete set null";
+    let config = impatient(&sandbox);
+    // The parent's rows would go by a cascade, which passes no trigger.
+    let above =
+        "alter table gu_cascade.p add constraint pq foreign key (id) references gu_cascade.q (id) on delete cascade";
+    let plan = schema_with(config.path(), &["plan", "-v", "--method", "rsu", "-e", above, "-e", sql]).expect_code(1);
+    assert!(plan.stdout.contains("`pq`"), "{}", plan.stdout);
+    let open = [
+        ("delete from gu_cascade.p order by id limit 1", 1213),
+        ("delete from gu_cascade.q order by id desc limit 1", 1213),
+    ];
+    let succeeded = change(&sandbox, sql, &Writes { open: &open, ..Writes::default() }).await;
+    assert!(succeeded.iter().all(|count| *count > 0), "{succeeded:?}");
+    same_rows(&sandbox, "gu_cascade.c").await;
+    let rows = "select concat(sum(p.id is null), ' ', sum(not (c.q <=> q.id)), ' ', sum(at <> '2020-01-01'), ' ', count(*) - \
+                (select count(*) from gu_cascade.p)) from gu_cascade.c left join gu_cascade.p on p.id = c.p left join \
+                gu_cascade.q on q.id = c.id";
+    assert_eq!(value(&sandbox, rows).await, "0 0 0 0");
+    assert_eq!(left(&sandbox).await, Vec::<String>::new());
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
 async fn a_wider_primary_key_loses_no_update() -> Result<(), Error> {
     let sandbox = cluster().await;
     database(&sandbox, "gu_key").await;
@@ -325,6 +397,7 @@ async fn a_wider_primary_key_loses_no_update() -> Result<(), Error> {
             ("update gu_key.t set n = n + 1 where id <= 3", 1213),
             ("update gu_key.t set n = n + 1 where id = 2", 1213),
         ],
+        consent: false,
     };
     let succeeded = change(&sandbox, "alter table gu_key.t modify id bigint not null auto_increment", &writes).await;
     same_rows(&sandbox, "gu_key.t").await;

@@ -191,8 +191,13 @@ pub(super) fn nulls(old: &Column, new: &Column) -> Option<Vec<Guard>> {
 /// Columns that lose NULL get their new defaults first: else a row that does not name such a column holds NULL on the nodes that
 /// have not changed, and no trigger can distinguish it from one that says NULL. Triggers that look for duplicates and orphans need a key
 /// to look in. And a column that gets another name and another type gets the name first, on all nodes at once.
-pub(crate) fn preparation(statement: &Statement, text: &str, applied: &Applied) -> Option<Preparation> {
-    if let Some(apart) = super::references::apart(statement, text, applied) {
+pub(crate) fn preparation(
+    statement: &Statement,
+    text: &str,
+    applied: &Applied,
+    dialect: Dialect,
+) -> Option<Preparation> {
+    if let Some(apart) = super::references::apart(statement, text, applied, dialect) {
         return Some(apart);
     }
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);

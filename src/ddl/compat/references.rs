@@ -4,14 +4,14 @@ use super::preparation::Preparation;
 use super::render::{foreign_key, qualified};
 use crate::ddl::ast::{Body, Operation, Statement};
 use crate::ddl::model::{Applied, ColumnDefault, ColumnId, ForeignKey};
-use crate::sql::quote_name as quote;
+use crate::sql::{Dialect, quote_name as quote, spliced, tokens};
 
 /// The columns, then the key, then the foreign key without a check of the rows. Checked in one statement with its column, it copies
 /// the table. `None` where a row could hold a value by then.
 ///
 /// Key and foreign key are stand-ins at first, so that the foreign key comes to all nodes at once. The written one then takes their
 /// place, which can roll without guards, and makes its own key: only that one gives way to a later key.
-pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Option<Preparation> {
+pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied, dialect: Dialect) -> Option<Preparation> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
     let is_null = |name: &str| {
@@ -27,7 +27,7 @@ pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Opt
         let written = clause.span.of(text);
         match &clause.operation {
             Operation::AddForeignKey(key) if key.columns.iter().all(|column| is_null(&column.value)) => {
-                keys.push(written);
+                keys.push(without_restrict(written, dialect));
             }
             // One of several in parentheses, and a check that stands in the definition.
             Operation::AddColumn { column, .. }
@@ -52,7 +52,10 @@ pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Opt
         let foreign = after.foreign_keys.iter().find(|foreign| foreign.columns == ids)?;
         add_keys.push(format!("ADD KEY {} ({})", quote(&name), columns.join(", ")));
         drop.push(format!("DROP FOREIGN KEY {0}, DROP KEY {0}", quote(&name)));
-        add_foreign.push(format!("ADD {}", foreign_key(after, &ForeignKey { name, ..foreign.clone() })));
+        add_foreign.push(without_restrict(
+            &format!("ADD {}", foreign_key(after, &ForeignKey { name, ..foreign.clone() })),
+            dialect,
+        ));
     }
     if drop.is_empty() {
         return None;
@@ -63,4 +66,12 @@ pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied) -> Opt
         then: format!("ALTER TABLE {table} {}", add_keys.join(", ")),
         last: vec![unchecked(add_foreign.join(", ")), unchecked(format!("{}, {}", drop.join(", "), keys.join(", ")))],
     })
+}
+
+/// A foreign key without ON DELETE RESTRICT and ON UPDATE RESTRICT, which are the default. Where the rows are not checked, the
+/// server makes NO ACTION of them (10.11.19).
+fn without_restrict(clause: &str, dialect: Dialect) -> String {
+    let tokens = tokens(clause, dialect);
+    let written = tokens.windows(4).filter(|four| four[1].is_word(clause, "ON") && four[3].is_word(clause, "RESTRICT"));
+    spliced(clause, written.map(|four| (four[0].span.end as usize..four[3].span.end as usize, "")))
 }

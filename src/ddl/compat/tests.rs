@@ -302,3 +302,21 @@ fn ways_back_lead_back() {
         );
     }
 }
+
+#[test]
+fn a_kept_result_of_a_column_that_changes_does_not_roll() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(10,2), n INT, s VARCHAR(9), shown VARCHAR(20) AS \
+                 (CONCAT(price, s)) VIRTUAL, label VARCHAR(30) AS (CONCAT(shown, n)) STORED) CHARSET=utf8mb4";
+    for (clauses, differs) in [
+        ("MODIFY price DECIMAL(12,4)", true),
+        ("MODIFY n INT ZEROFILL", true),
+        ("MODIFY s CHAR(9)", true),
+        ("MODIFY shown VARCHAR(20) AS (CONCAT(s, price)) VIRTUAL", true),
+        ("MODIFY n BIGINT", false),
+        ("MODIFY s VARCHAR(90)", false),
+        ("MODIFY id BIGINT", false),
+    ] {
+        let why = rolls(table, clauses).why;
+        assert_eq!(why.iter().any(|reason| reason.code == "computed-by-each-node"), differs, "{clauses}");
+    }
+}

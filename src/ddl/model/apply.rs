@@ -331,14 +331,15 @@ impl Catalog {
                 return Applied { before: Some(Arc::clone(&before)), after: Some(before), problems };
             }
             Some(id) if create.or_replace => table.keys.retain(|key| key.id != id),
-            Some(_) => {
-                problems.push(Refusal::fit(create.key.span, format!("There is a key `{name}` already. {KEEPS}")));
-            }
-            None => {}
+            _ => {}
         }
         table.incomplete |= !create.unknown.is_empty();
         problems.extend(table.add_key_def(&create.key).err());
         table.settle_keys();
+        // The key of a foreign key may have given way, and left its name.
+        if table.keys.iter().any(|key| Some(key.id) == taken) {
+            problems.insert(0, Refusal::fit(create.key.span, format!("There is a key `{name}` already. {KEEPS}")));
+        }
         if table.needs_doc_id() {
             table.hidden_doc_id = HiddenDocId::There;
         }
