@@ -296,8 +296,13 @@ impl KeyGuard {
     pub(super) fn after(&self, table: &str) -> [String; 3] {
         let (enter, leave) = (self.enter(table), self.leave(table));
         let moved = format!("NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
-        let changed = match self.once {
-            Some(_) => format!("IF {moved} THEN {leave} {enter} END IF;"),
+        let changed = match &self.once {
+            // The trigger also runs for a row that UPDATE IGNORE has skipped (10.11.19).
+            Some(Once { table: own, identity, .. }) => format!(
+                "IF {moved} AND NOT EXISTS (SELECT 1 FROM {own} guarded WHERE {} AND {}) THEN {leave} {enter} END IF;",
+                is_row(identity, "OLD"),
+                pairs(&self.parts, "guarded.", "<=>", "OLD.")
+            ),
             None => format!("{leave} IF {moved} THEN {enter} END IF;"),
         };
         [enter, changed, leave]
