@@ -8,13 +8,13 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
-use super::asked::{Asked, Prepared, asked};
+use super::asked::{Asked, Prepared, PreparedText, asked};
 use super::lane::{LOOK, Lane, Reply};
-use super::{Change, EndpointState, Registration, Request};
+use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
-use crate::plan::ONE_TRANSACTION;
-use crate::queries::Name;
-use crate::sql::{self, Dialect, TokenKind, quote_name};
+use crate::plan::{ONE_TRANSACTION, OWN_SESSION, locked_tables};
+use crate::queries::{Name, SessionUse, with_row_count};
+use crate::sql::{self, Dialect, TableName, TokenKind, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
 
 /// How much a client may send ahead while it waits for an answer.
@@ -66,6 +66,8 @@ struct Client {
     savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
+    /// The engine was told of them.
+    is_fenced: bool,
     /// The client accepts progress reports for a running statement.
     hears_progress: bool,
 }
@@ -103,11 +105,15 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         wrote: false,
         savepoints: Vec::new(),
         locks: None,
+        is_fenced: false,
         hears_progress: agreed.hears_progress,
     };
     let ended = client.talk().await;
     client.wire.close().await;
     client.lane.lock().await.wire.close().await;
+    if client.is_fenced {
+        client.fence(Vec::new()).await;
+    }
     ended
 }
 
@@ -162,6 +168,7 @@ impl Client {
                 command::RESET => {
                     self.pass(&message, Kind::One).await?;
                     self.begin_anew();
+                    self.after().await?;
                 }
                 command::SET_OPTION => {
                     let mut lane = self.lane.lock().await;
@@ -211,6 +218,7 @@ impl Client {
         }
         let several = self.lane.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
+        let looks_back = self.lane.lock().await.row_count.is_some() && SessionUse::of(&text, self.dialect).looks_back;
         let mut parts: Vec<(Part<'_>, Asked)> = Vec::new();
         for statement in script.statements() {
             let found = asked(statement.text, statement.dialect);
@@ -223,11 +231,16 @@ impl Client {
         let plain = |asked: &Asked| {
             !matches!(
                 asked,
-                Asked::Change(_) | Asked::Bulk(_) | Asked::Prepare { .. } | Asked::Execute(_) | Asked::ExecuteText(_)
+                Asked::Change(_)
+                    | Asked::Bulk(_)
+                    | Asked::Lock
+                    | Asked::Prepare { .. }
+                    | Asked::Execute(_)
+                    | Asked::ExecuteText(_)
             )
         };
         // If several statements may not be sent at once, the node reports that itself.
-        if parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
+        if !looks_back && parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
             self.pass(message, Kind::Results).await?;
             return self.after().await;
@@ -254,32 +267,68 @@ impl Client {
 
     /// Runs one statement whose answer is read here.
     async fn run(&mut self, part: &Part<'_>, asked: Asked, number: &mut u8) -> io::Result<Reply> {
-        let command = [&[command::QUERY], part.bytes].concat();
+        let row_count = self.lane.lock().await.row_count.take().filter(|_| part.is_exact());
+        let replaced =
+            row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
+        let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
         if let Asked::Bulk(tables) = &asked {
             return self.bulk(part, tables, &command, number).await;
         }
+        if asked == Asked::Lock {
+            self.before_lock(part.text).await?;
+        }
         self.follow(part.text, &asked);
+        let mut database = None;
         let inner = match asked {
             Asked::Change(_) if !part.is_exact() => {
                 return Ok(not_exact());
             }
             Asked::Change(tables) => Some((part.text.to_owned(), tables)),
             Asked::Prepare { name, text: of } => {
-                if let Some(prepared) = self.value(&of).await? {
-                    self.prepared.name(name, prepared);
+                if let Some(text) = self.value(&of).await? {
+                    let database = self.value("DATABASE()").await?;
+                    self.prepared.name(name, PreparedText { text, database });
                 }
                 None
             }
-            Asked::Execute(name) => self.prepared.named(&name).and_then(|inner| self.as_change(inner)),
+            Asked::Execute(name) => self.prepared.named(&name).and_then(|prepared| {
+                database = prepared.database;
+                self.as_change(prepared.text)
+            }),
             Asked::ExecuteText(of) => self.value(&of).await?.and_then(|inner| self.as_change(inner)),
             _ => None,
         };
         match inner {
             // What was no UTF-8 has lost letters.
             Some((inner, _)) if inner.contains(char::REPLACEMENT_CHARACTER) => Ok(not_exact()),
-            Some((inner, tables)) if !self.is_temporary(&tables).await? => self.change(&inner, false, number).await,
+            Some((inner, tables)) if !self.is_temporary(&tables).await? => {
+                self.change_in(database, &inner, number).await
+            }
             _ => self.lane.lock().await.command(&command, Kind::Results).await,
         }
+    }
+
+    /// Has the engine keep other writers out of the tables that the session is about to lock for writing.
+    async fn before_lock(&mut self, text: &str) -> io::Result<()> {
+        if !sql::tokens(text, self.dialect).iter().any(|token| token.is_word(text, "WRITE")) {
+            return Ok(());
+        }
+        // LOCK TABLES does the first two itself. The triggers of the fence would wait for what they release.
+        for sql in ["UNLOCK TABLES", "COMMIT", &format!("SET {OWN_SESSION} = 1")] {
+            self.lane.lock().await.ask(sql).await?;
+        }
+        let database = self.value("DATABASE()").await?;
+        self.fence(locked_tables(text, self.dialect, database.as_deref())).await;
+        Ok(())
+    }
+
+    /// Tells the engine which tables the session holds, and waits until that is in force.
+    async fn fence(&mut self, tables: Vec<TableName>) {
+        let (waiting, done) = oneshot::channel();
+        self.is_fenced = !tables.is_empty();
+        let thread = self.registration.thread;
+        let _ = self.shared.requests.send(Request::Lock(Lock { thread, tables, _waiting: waiting }));
+        let _ = done.await;
     }
 
     /// A text that was prepared, where it changes definitions, and the tables concerned.
@@ -371,6 +420,21 @@ impl Client {
         Ok(rows.iter().filter_map(|row| row.get(ROWS)?.as_ref()?.parse().ok()).max().unwrap_or(0))
     }
 
+    /// Has a schema change run that was prepared in this database. The server keeps that with the text, whatever USE came since.
+    async fn change_in(&mut self, database: Option<String>, text: &str, number: &mut u8) -> io::Result<Reply> {
+        let now = if database.is_some() { self.value("DATABASE()").await? } else { None };
+        let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
+            return self.change(text, false, number).await;
+        };
+        let entered = self.lane.lock().await.ask(&format!("USE {}", quote_name(&then))).await?;
+        if entered.error.is_some() {
+            return Ok(entered);
+        }
+        let reply = self.change(text, false, number).await?;
+        self.lane.lock().await.ask(&format!("USE {}", quote_name(&now))).await?;
+        Ok(reply)
+    }
+
     /// Has a change planned and run, and waits for the answer.
     async fn change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
         let closing = || Reply::refusal(1053, "08S01", "The endpoint is closing. Run the command again.");
@@ -429,7 +493,9 @@ impl Client {
             && let Some(number) = reply.bytes.get(HEAD + 1..HEAD + 5).and_then(|four| four.try_into().ok())
         {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
-            self.prepared.keep(u32::from_le_bytes(number), text);
+            let is_change = matches!(asked(&text, self.dialect), Asked::Change(_) | Asked::Bulk(_));
+            let database = if is_change { self.value("DATABASE()").await? } else { None };
+            self.prepared.keep(u32::from_le_bytes(number), PreparedText { text, database });
         } else {
             self.prepared.forget_last();
         }
@@ -437,7 +503,8 @@ impl Client {
     }
 
     async fn execute(&mut self, message: &Message) -> io::Result<()> {
-        let text = self.prepared.numbered(&message.payload);
+        let (text, database) = self.prepared.numbered(&message.payload).map(|it| (it.text, it.database)).unzip();
+        let database = database.flatten();
         let found = text.as_deref().map_or(Asked::Other, |text| asked(text, self.dialect));
         // What was no UTF-8 has lost letters.
         let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
@@ -448,10 +515,12 @@ impl Client {
             && !self.is_temporary(tables).await?
         {
             let mut number = message.next_number();
-            let reply = self.change(text, false, &mut number).await?;
+            let reply = self.change_in(database, text, &mut number).await?;
             return self.wire.send(&reply.counted_from(&mut number)).await;
         }
-        if let (Some(text), Asked::Bulk(tables), true) = (&text, &found, is_exact) {
+        if let (Some(text), Asked::Bulk(tables), true) = (&text, &found, is_exact)
+            && self.value("DATABASE()").await? == database
+        {
             let mut number = message.next_number();
             let part = Part { text, bytes: text.as_bytes() };
             let reply = self.bulk(&part, tables, &message.payload, &mut number).await?;
@@ -463,8 +532,11 @@ impl Client {
         self.after().await
     }
 
-    /// Reports when rows that the client wrote are there to stay.
+    /// Reports when rows that the client wrote are there to stay, and when it has given its locks back.
     async fn after(&mut self) -> io::Result<()> {
+        if self.is_fenced && self.locks.is_none() {
+            self.fence(Vec::new()).await;
+        }
         if self.wrote && !self.lane.lock().await.is_in_transaction() {
             self.wrote = false;
             let _ = self.shared.requests.send(Request::Recorded);
@@ -475,6 +547,7 @@ impl Client {
     /// Passes a command to the node, and its answer back, as they are.
     async fn pass(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
         let mut lane = self.lane.lock().await;
+        lane.row_count = None;
         lane.wire.send(&message.packets()).await?;
         let Some(mut answer) = Response::new(kind, Form { short: lane.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut lane.wire, &mut self.wire, &mut answer).await;

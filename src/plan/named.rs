@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::dependents::takes;
 use super::facts::TableName;
 use super::input::Input;
-use super::{Part, part, rows};
-use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, PartitionOp, Statement};
-use crate::queries::{Change, called, change, changes};
+use super::{Part, backfill, part};
+use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
+use crate::queries::{Name, Routine, change};
 use crate::sql::Dialect;
 
 /// What statements name: what a planner has to look up.
@@ -21,6 +21,8 @@ pub struct Named {
     pub dropped: BTreeSet<String>,
     /// Something is taken away that views, triggers or routines may name.
     pub takes: bool,
+    /// The columns that new keys begin with, and those that get another name, in lower case.
+    pub key_columns: BTreeSet<String>,
 }
 
 /// A name that needs a database and has none.
@@ -35,14 +37,14 @@ pub struct UnqualifiedName {
 impl Named {
     /// Adds what one statement names.
     pub(super) fn add(&mut self, input: Input<'_>, procedures: &mut Procedures) {
-        let Input { file, position, text, dialect, database, known, .. } = input;
+        let Input { file, position, text, dialect, database, known, routine, .. } = input;
         let tree = crate::ddl::parse(text, dialect);
-        let called = procedures.follow(&tree, text, dialect, database);
+        let called = routine.or(procedures.follow(&tree, text, dialect, database)).map(|routine| routine.change());
         let is_of_rows = known.is_none() && (called.is_some() || part(&tree, text, dialect) == Part::Rows);
         let (tables, unqualified) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
             Some(change) => {
                 let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
-                (rows::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
+                (backfill::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
             }
             None => (tables_of(&tree, database), unqualified(&tree, database)),
         };
@@ -53,32 +55,42 @@ impl Named {
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
         self.takes |= takes(&tree, text);
+        self.key_columns.extend(key_columns(&tree));
     }
 }
 
-/// The texts of the procedures that a migration has made so far, by their whole names in lower case.
+/// The CREATE statements of procedures and how they are read, by `database.name` in lower case.
+type Definitions = BTreeMap<String, (String, Dialect)>;
+
+/// What a CALL or a block does, where it holds no DDL and calls nothing but these procedures.
+pub(crate) fn routine(text: &str, dialect: Dialect, database: Option<&str>, known: &Definitions) -> Option<Routine> {
+    let definition = |(home, name): &Name| {
+        let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
+        known.get(&name.to_lowercase()).cloned()
+    };
+    Routine::of(text, dialect, &definition)
+}
+
+/// The procedures that a migration has made so far.
 #[derive(Default)]
-pub(super) struct Procedures(BTreeMap<String, String>);
+pub(super) struct Procedures(Definitions);
 
 impl Procedures {
-    /// Follows a statement. Where it calls one of the procedures, and that one changes rows only, returns what it changes.
+    /// Follows a statement. Where it is a call or a block that holds no DDL, returns what it does.
     pub(super) fn follow(
         &mut self,
         tree: &Statement,
         text: &str,
         dialect: Dialect,
         database: Option<&str>,
-    ) -> Option<Change> {
+    ) -> Option<Routine> {
         match tree.kind {
             Kind::CreateProcedure => {
-                self.0.insert(tree.objects.first()?.qualified(database).to_ascii_lowercase(), text.to_owned());
+                let name = tree.objects.first()?.qualified(database).to_lowercase();
+                self.0.insert(name, (text.to_owned(), dialect));
                 None
             }
-            Kind::Call => {
-                let (home, name) = called(text, dialect)?;
-                let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
-                changes(self.0.get(&name.to_ascii_lowercase())?, dialect)
-            }
+            Kind::Call | Kind::Compound | Kind::Execute => routine(text, dialect, database, &self.0),
             _ => None,
         }
     }
@@ -90,6 +102,24 @@ pub(super) fn others(tree: &Statement) -> impl Iterator<Item = (&PartitionOp, &O
         Operation::Partition(op) => Some((&**op, op.other_table()?)),
         _ => None,
     })
+}
+
+/// The columns by which a statement may replace the key that the server has made for a foreign key.
+fn key_columns(tree: &Statement) -> Vec<String> {
+    let mut names: Vec<&Ident> = Vec::new();
+    if let Body::CreateIndex(index) = &tree.body {
+        names.extend(index.key.parts.first().map(|part| &part.column));
+    }
+    for operation in tree.operations() {
+        names.extend(match operation {
+            Operation::AddKey(key) => key.parts.first().map(|part| &part.column),
+            Operation::AddForeignKey(key) => key.columns.first(),
+            Operation::ModifyColumn { column, .. } => column.key.map(|_| &column.name),
+            Operation::ChangeColumn { old, .. } | Operation::RenameColumn { from: old, .. } => Some(old),
+            _ => None,
+        });
+    }
+    names.into_iter().map(|name| name.value.to_lowercase()).collect()
 }
 
 pub(super) fn databases_dropped(tree: &Statement) -> Vec<String> {
@@ -127,8 +157,8 @@ pub(super) fn read_by(
 ) -> Option<Vec<TableName>> {
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
-    let change = change(&format!("INSERT INTO `a` {}", query.of(text)), dialect)?;
-    Some(rows::tables(&change.named, database).into_iter().filter(|name| name.table != "a").collect())
+    let change = change(&format!("INSERT INTO `filled` {}", query.of(text)), dialect)?;
+    Some(backfill::tables(change.named.get(1..)?, database))
 }
 
 /// The views, the tables of triggers and grants, and those that a new table is filled from.

@@ -21,6 +21,7 @@ mod checks;
 mod class;
 mod compat;
 mod connections;
+mod conversion;
 mod copy;
 mod demo;
 mod facts;
@@ -68,6 +69,7 @@ fn areas() -> Vec<Trial> {
         compat::tests(),
         referee::tests(),
         faults::tests(),
+        conversion::tests(),
         copy::tests(),
         demo::tests(),
         report::tests(),

@@ -2,7 +2,9 @@
 //! say, and then the same judgement and decision as without a cluster.
 
 mod dependents;
+mod guards;
 mod keep;
+mod nodes;
 mod played;
 mod programs;
 mod queries;
@@ -30,8 +32,8 @@ use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, TableName, seen_nodes, unseen_nodes};
 use crate::plan::{
     Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
-    Rates, Rolling, Situation, TableGuards, UnqualifiedName, accounts, beyond_reading, build, check, copied_meanwhile,
-    named_again, redraft,
+    Rates, Rolling, Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, beyond_reading, build, check,
+    defer_row_checks, named_again, redraft, whole_up_to,
 };
 use crate::queries::written_rows;
 use crate::sql::Dialect;
@@ -320,18 +322,21 @@ async fn decided(
     let server = reference(&nodes)?;
     // The node that writes least can spare it most.
     let spare = connector.node(&order[0]).map_err(unseen)?;
-    count_rows(connector, spare, &mut drafts, choices.check_timeout).await;
+    count_rows(connector, spare, &mut drafts, whole_up_to(&settings.policy), choices.check_timeout).await;
+    defer_row_checks(&mut drafts, &seen.sizes);
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
     for (index, reason) in refused {
         // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
         obstacles.entry(index).or_default().insert(0, reason);
     }
-    for (index, reason) in copied_meanwhile(&drafts, choices.accepted, &seen.sizes) {
-        obstacles.entry(index).or_default().push(reason);
-    }
     dependents::annotate(&mut seen, &mut drafts, &mut obstacles, choices.accepted);
     queries::annotate(connector, settings, &seen, &mut drafts).await;
-    let unguardable = unguardable(connector, spare, &drafts, &nodes).await;
+    for (index, reason) in nodes::obstacles(connector, spare, &nodes, &seen, &drafts, choices).await.map_err(unseen)? {
+        obstacles.entry(index).or_default().push(reason);
+    }
+    guards::annotate(connector, settings, &nodes, &seen, &mut drafts).await;
+    let unguardable = guards::unguardable(connector, spare, &nodes, &seen, &drafts).await;
+    let no_triggers = no_triggers(&drafts, &nodes);
     let mut situation = Situation {
         rates,
         rolling: rolling(&nodes),
@@ -343,6 +348,7 @@ async fn decided(
         obstacles: &obstacles,
         misfits: &misfits,
         unguardable: &unguardable,
+        no_triggers: &no_triggers,
         ..Situation::new(&server.version_text, &settings.policy, &settings.journal.database)
     };
     let mut plan = build(drafts.clone(), &situation);
@@ -350,6 +356,9 @@ async fn decided(
     let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
     if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
         situation.copies = true;
+        plan = build(drafts.clone(), &situation);
+    }
+    if rows::rule_out_copies(connector, spare, &plan, &mut drafts, choices).await {
         plan = build(drafts, &situation);
     }
     plan.check_timeout = Some(choices.check_timeout);
@@ -370,56 +379,16 @@ async fn decided(
     Ok(Planned { plan, findings })
 }
 
-/// By statement: why no triggers can be made for it.
-async fn unguardable(
-    connector: &Connector,
-    node: &Node,
-    drafts: &[Draft],
-    nodes: &[NodeObservation],
-) -> BTreeMap<usize, Reason> {
-    let mut found = BTreeMap::new();
-    for draft in drafts.iter().filter(|draft| !draft.rolling.guards.is_empty() || draft.new_column.is_some()) {
-        let Some(table) = draft.tables.first() else { continue };
-        let mut facts = nodes.iter().filter_map(|node| node.facts.as_ref().ok());
-        let parents = draft.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
-        let parents: Vec<TableName> = parents.map(|(database, name)| TableName::new(database, name)).collect();
-        let objection = facts.find_map(|facts| {
-            std::iter::once(table).chain(&parents).find_map(|table| TableGuards::objection(table, facts))
-        });
-        let objection = match objection {
-            None => changed_by_others(connector, node, &parents).await,
-            some => some,
-        };
-        found.extend(objection.map(|reason| (draft.index, reason)));
-    }
-    found
+/// By table: why no triggers can watch it.
+fn no_triggers(drafts: &[Draft], nodes: &[NodeObservation]) -> BTreeMap<TableName, Reason> {
+    let watched = drafts.iter().flat_map(|draft| &draft.watches).map(WantedWatch::table);
+    let objection = |table: &TableName| seen_nodes(nodes).find_map(|(_, facts)| TableGuards::objection(table, facts));
+    watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect()
 }
 
-/// Why triggers do not see all that becomes of these tables: their own foreign keys change them, on each node.
-async fn changed_by_others(connector: &Connector, node: &Node, tables: &[TableName]) -> Option<Reason> {
-    let reason = |text: String| Some(Reason::new("no-guards", text));
-    for table in tables {
-        let sql = "SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name \
-                   = ? AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')) LIMIT 1";
-        let ask = async |session: &mut Session| -> Result<Option<String>, ClusterError> {
-            session.query_with(sql, (&table.database, &table.table)).await?.scalar()
-        };
-        match connector.look(node, ask).await {
-            Ok(None) => {}
-            Ok(Some(key)) => {
-                return reason(format!(
-                    "Triggers cannot guarantee them, because foreign key `{key}` changes rows of {table} by itself."
-                ));
-            }
-            Err(error) => return reason(format!("It is unknown whether triggers can guarantee them: {error}")),
-        }
-    }
-    None
-}
-
-/// Whether the server expects a row change to look at so few rows that one transaction will do. It evaluates functions for that, also
+/// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
 /// those of views, so it is not asked where one may do more than read.
-pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
+pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName], most: u64) -> bool {
     if !only_reads(session, sql, tables).await {
         return false;
     }
@@ -427,7 +396,7 @@ pub(in crate::engine) async fn looks_at_few(session: &mut Session, sql: &str, ta
     let looked = plan.iter().filter_map(|row| row.get::<Option<u64>>("rows").ok().flatten());
     // A table that is joined is looked at for each row of the one before it.
     let all = looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul);
-    all.is_some_and(|looked| looked < ONE_TRANSACTION / 10)
+    all.is_some_and(|looked| looked <= most)
 }
 
 /// Whether what a statement evaluates only reads. A view may call any function, so none is among the tables.
@@ -463,27 +432,26 @@ async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], 
 
 /// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
 /// size of the table counts.
-async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], limit: Duration) {
-    let wanted = |draft: &&mut Draft| draft.part == Part::Rows && !draft.few;
-    let mut session = None;
-    // The settings that are in force.
-    let mut made: Vec<String> = Vec::new();
-    for draft in drafts.iter_mut().filter(wanted) {
-        if session.is_none() {
-            session = connector.session(node).await.ok();
-        }
+async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], most: u64, limit: Duration) {
+    let is_wanted = |draft: &Draft| draft.part == Part::Rows && !draft.few;
+    let Some(last) = drafts.iter().rposition(is_wanted) else { return };
+    let mut session = connector.session(node).await.ok();
+    let mut database = None;
+    for draft in &mut drafts[..=last] {
         let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
-        if let Some(database) = &draft.database {
+        if let Some(name) = draft.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
             // One that is not there yet has no rows to count either.
-            let _ = session.query(&format!("USE {}", quote_name(database))).await;
+            let _ = session.query(&format!("USE {}", quote_name(name))).await;
+            database = Some(name.clone());
         }
-        let known = if draft.session.starts_with(&made) { made.len() } else { 0 };
-        for set in &draft.session[known..] {
-            let _ = super::trial::set(session, set, draft.dialect, draft.database.as_deref()).await;
+        if draft.part == Part::Session {
+            let _ = super::trial::set(session, &draft.sql, draft.dialect, draft.database.as_deref()).await;
         }
-        made.clone_from(&draft.session);
+        if !is_wanted(draft) {
+            continue;
+        }
         let tables: Vec<TableName> = draft.tables.iter().chain(&draft.mentions).cloned().collect();
-        draft.few = looks_at_few(session, &draft.sql, &tables).await
+        draft.few = looks_at_few(session, &draft.sql, &tables, most).await
             || draft.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
                 && writes_few(session, draft, &tables, limit).await;
     }
