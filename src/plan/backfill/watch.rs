@@ -273,7 +273,7 @@ impl WantedWatch {
             false => String::new(),
         };
         let watched = replay.map_or(fenced, |(watched, _)| watched);
-        let trigger = |((event, watched), (_, fenced)): ((&str, Option<&str>), (&str, Option<&str>))| {
+        let trigger = |event: &str, watched: Option<&str>, fenced: Option<&str>| {
             let trigger = format!("{name}_{}", event.to_ascii_lowercase());
             // After the schema change a column that it names is gone (1054).
             let create = format!(
@@ -290,7 +290,8 @@ impl WantedWatch {
             );
             Some(GuardObject { database: table.database.clone(), name: trigger, create })
         };
-        let triggers = watched.by_event().into_iter().zip(fenced.by_event()).filter_map(trigger).collect();
+        let events = watched.by_event().into_iter().zip(fenced.by_event());
+        let triggers = events.filter_map(|((event, watched), (_, fenced))| trigger(event, watched, fenced)).collect();
         let replay = replay.map(|(_, replay)| replay.clone());
         Watch { name, table: table.clone(), from: *from, triggers, records, replay }
     }
