@@ -285,7 +285,7 @@ mod tests {
     use super::*;
     use crate::sql::ServerVersion;
 
-    const TABLE: &str = "CREATE TABLE d.t (id INT PRIMARY KEY, k INT, n INT, z INT ZEROFILL, g INT AS (n + 1) VIRTUAL, s ENUM('a','b') NOT NULL, e ENUM('a','b') DEFAULT 'a', \
+    const TABLE: &str = "CREATE TABLE d.t (id INT PRIMARY KEY, k INT, n INT, g INT AS (n + 1) VIRTUAL, z INT ZEROFILL, s ENUM('a','b') NOT NULL, e ENUM('a','b') DEFAULT 'a', \
                          v VARCHAR(9), at DATETIME ON UPDATE NOW(), KEY (k)) ENGINE=InnoDB CHARACTER SET utf8mb4";
 
     fn made(table: &str, clauses: &str) -> Option<NewColumns> {
