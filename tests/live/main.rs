@@ -21,6 +21,7 @@ mod checks;
 mod class;
 mod compat;
 mod connections;
+mod conversion;
 mod copy;
 mod demo;
 mod facts;
@@ -40,6 +41,7 @@ mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
+mod referee;
 mod report;
 mod resume;
 mod rows;
@@ -65,7 +67,9 @@ fn areas() -> Vec<Trial> {
         upgrade::tests(),
         uses::tests(),
         compat::tests(),
+        referee::tests(),
         faults::tests(),
+        conversion::tests(),
         copy::tests(),
         demo::tests(),
         report::tests(),
