@@ -30,6 +30,16 @@ struct Object {
 impl Snapshot {
     /// `ignored` are columns as `table.column`.
     pub async fn take(node: &Node, database: &str, ignored: &[&str]) -> Result<Self, Trouble> {
+        match Self::read(node, database, ignored).await {
+            // Galera has aborted the query. That says nothing about the rows.
+            Err(error) if matches!(error.downcast_ref(), Some(mysql_async::Error::Server(error)) if error.code == 1213) => {
+                Self::read(node, database, ignored).await
+            }
+            other => other,
+        }
+    }
+
+    async fn read(node: &Node, database: &str, ignored: &[&str]) -> Result<Self, Trouble> {
         let mut conn = session(node).await?;
         // One wait for the apply queue is enough: nobody writes while this is taken.
         conn.query_drop("SELECT 1; SET wsrep_sync_wait = 0").await?;
