@@ -16,7 +16,7 @@ use super::{Global, child, output};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Request};
-use crate::engine::migrate::{Migration, Terms, choose_node};
+use crate::engine::migrate::{Migration, Terms, choose_node, unreplicated_names};
 use crate::engine::{Signals, announce, may_begin};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
@@ -143,9 +143,11 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
 /// Opens the endpoint, and starts the command.
 async fn start(args: &Args, connector: &Connector, settings: &Settings) -> Result<(Endpoint, Option<Child>), Failure> {
     let node = choose_node(connector).await?;
+    let unreplicated = unreplicated_names(connector, &node, None).await?;
     let endpoint = Endpoint::open(&args.listen, node, &settings.tls)
         .await
         .map_err(|error| Failure::usage(format!("`{}` cannot be listened on: {error}.", args.listen)))?;
+    endpoint.beware_of(unreplicated);
     let Some((name, arguments)) = args.command.split_first() else { return Ok((endpoint, None)) };
     let place = EndpointAddress::of(endpoint.address, std::env::var("DATABASE_URL").ok());
     let mut command = Command::new(name);

@@ -1,7 +1,7 @@
 //! One client, from its login to its end.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Mutex, oneshot};
@@ -12,9 +12,9 @@ use super::asked::{Asked, Prepared, PreparedText, asked};
 use super::lane::{LOOK, Lane, Reply};
 use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
-use crate::plan::{ONE_TRANSACTION, OWN_SESSION, locked_tables};
+use crate::plan::{ONE_TRANSACTION, OWN_SESSION, is_unreplicated, locked_tables};
 use crate::queries::{Name, SessionUse, with_row_count};
-use crate::sql::{self, Dialect, TableName, TokenKind, quote_name};
+use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
 
 /// How much a client may send ahead while it waits for an answer.
@@ -228,6 +228,7 @@ impl Client {
             let place = statement.offset..statement.offset + statement.text.len();
             parts.push((Part { text: statement.text, bytes: &bytes[place] }, found));
         }
+        let suspect = parts.iter().any(|(part, asked)| !self.suspects(part.text, asked).is_empty());
         let plain = |asked: &Asked| {
             !matches!(
                 asked,
@@ -240,7 +241,7 @@ impl Client {
             )
         };
         // If several statements may not be sent at once, the node reports that itself.
-        if !looks_back && parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
+        if !looks_back && !suspect && parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
             self.pass(message, Kind::Results).await?;
             return self.after().await;
@@ -267,6 +268,9 @@ impl Client {
 
     /// Runs one statement whose answer is read here.
     async fn run(&mut self, part: &Part<'_>, asked: Asked, number: &mut u8) -> io::Result<Reply> {
+        if let Some(refusal) = self.stays_on_one_node(part.text, &asked).await? {
+            return Ok(refusal);
+        }
         let row_count = self.lane.lock().await.row_count.take().filter(|_| part.is_exact());
         let replaced =
             row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
@@ -306,6 +310,40 @@ impl Client {
             }
             _ => self.lane.lock().await.command(&command, Kind::Results).await,
         }
+    }
+
+    /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
+    fn suspects(&self, text: &str, asked: &Asked) -> Vec<Name> {
+        let names = self.shared.unreplicated.lock().unwrap_or_else(PoisonError::into_inner);
+        if names.is_empty() || !matches!(asked, Asked::Rows | Asked::Bulk(_)) {
+            return Vec::new();
+        }
+        let changed = crate::queries::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
+        changed.into_iter().filter(|(_, table)| names.contains(&table.to_lowercase())).collect()
+    }
+
+    /// The refusal of a row change whose rows the other nodes would not get.
+    async fn stays_on_one_node(&mut self, text: &str, asked: &Asked) -> io::Result<Option<Reply>> {
+        /// ER_NOT_SUPPORTED_YET.
+        const NOT_SUPPORTED: u16 = 1235;
+        for (database, table) in self.suspects(text, asked) {
+            let home = database.as_deref().map_or_else(|| "DATABASE()".to_owned(), hex_text);
+            let engine = format!(
+                "engine FROM information_schema.tables WHERE table_schema = {home} AND table_name = {} AND table_type <> 'TEMPORARY'",
+                hex_text(&table)
+            );
+            if let Some(engine) = self.value(&engine).await?.filter(|engine| is_unreplicated(engine))
+                && !self.is_temporary_table(database.as_deref(), &table).await?
+            {
+                let text = format!(
+                    "The statement is refused: Galera does not replicate the rows of `{table}`, whose engine is {engine}. Next: \
+                     ALTER TABLE {} ENGINE=InnoDB",
+                    quote_name(&table)
+                );
+                return Ok(Some(Reply::refusal(NOT_SUPPORTED, "42000", &text)));
+            }
+        }
+        Ok(None)
     }
 
     /// Has the engine keep other writers out of the tables that the session is about to lock for writing.
@@ -510,6 +548,9 @@ impl Client {
         let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
         if matches!(found, Asked::Change(_)) && !is_exact {
             return self.wire.send(&not_exact().counted_from(&mut message.next_number())).await;
+        }
+        if let Some(refusal) = self.stays_on_one_node(text.as_deref().unwrap_or_default(), &found).await? {
+            return self.wire.send(&refusal.counted_from(&mut message.next_number())).await;
         }
         if let (Some(text), Asked::Change(tables)) = (&text, &found)
             && !self.is_temporary(tables).await?

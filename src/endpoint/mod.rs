@@ -9,7 +9,7 @@ mod asked;
 mod client;
 mod lane;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -75,7 +75,11 @@ struct EndpointState {
     requests: mpsc::UnboundedSender<Request>,
     doors: watch::Receiver<Doors>,
     sessions: Sessions,
+    unreplicated: Unreplicated,
 }
+
+/// Names of tables, in lower case, that Galera may not replicate. Only a write to one of these is looked at.
+type Unreplicated = Arc<Mutex<BTreeSet<String>>>;
 
 /// The node's numbers of the sessions, and whether each has a transaction open.
 type Sessions = Arc<Mutex<BTreeMap<u32, bool>>>;
@@ -134,6 +138,7 @@ pub struct Endpoint {
     pub requests: mpsc::UnboundedReceiver<Request>,
     node: Node,
     doors: watch::Sender<Doors>,
+    unreplicated: Unreplicated,
     sessions: Sessions,
 }
 
@@ -149,13 +154,14 @@ impl Endpoint {
         let listener = TcpListener::bind(address).await?;
         let (sender, requests) = mpsc::unbounded_channel();
         let (doors, seen) = watch::channel(Doors::Open);
-        let sessions = Sessions::default();
+        let (sessions, unreplicated) = (Sessions::default(), Unreplicated::default());
         let shared = EndpointState {
             node: node.clone(),
             encryption,
             requests: sender,
             doors: seen,
             sessions: Arc::clone(&sessions),
+            unreplicated: Arc::clone(&unreplicated),
         };
         let address = listener.local_addr()?;
         tokio::spawn(async move {
@@ -177,7 +183,12 @@ impl Endpoint {
                 });
             }
         });
-        Ok(Self { address, requests, node, doors, sessions })
+        Ok(Self { address, requests, node, doors, unreplicated, sessions })
+    }
+
+    /// Adds names of tables whose rows would stay on one node.
+    pub(crate) fn beware_of(&self, names: Vec<String>) {
+        self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
     }
 
     /// The node that the sessions are with.

@@ -48,7 +48,10 @@ pub(super) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -
     Some(Reason::new("rows-differ", text))
 }
 
-/// Whether a statement is CREATE TABLE .. SELECT.
-pub(crate) fn is_filled(sql: &str, dialect: Dialect) -> bool {
-    filled(&crate::ddl::parse(sql, dialect)).is_some()
+/// Whether a CREATE TABLE .. SELECT may bring rows with it; `None` for other statements.
+pub(crate) fn filled_with_rows(sql: &str, dialect: Dialect) -> Option<bool> {
+    filled(&crate::ddl::parse(sql, dialect))?;
+    Some(
+        !matches!(tokens(sql, dialect).as_slice(), [.., limit, rows] if limit.is_word(sql, "LIMIT") && rows.text(sql) == "0"),
+    )
 }

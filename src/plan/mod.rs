@@ -65,7 +65,7 @@ pub use drafter::Drafter;
 pub(crate) use drafter::{named_again, redraft};
 pub use estimate::Amount;
 pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
-pub(crate) use filled::is_filled;
+pub(crate) use filled::filled_with_rows;
 pub use grants::Grant;
 pub(crate) use guards::GUARD_PREFIX;
 pub use job::{Job, WorkKind};

@@ -28,6 +28,7 @@ pub use log::{Log, Seen};
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
 pub(crate) use plain::shown;
 pub use program::Program;
+pub(crate) use routine::with_quoted_target;
 pub use routine::{Definitions, Routine, called};
 pub use syntax::Name;
 pub use update::UpdateShape;

@@ -107,7 +107,8 @@ impl Routine {
             if first.is_any(statement, OWN) {
                 continue;
             }
-            let tree = crate::ddl::parse(statement, dialect);
+            let quoted = with_quoted_target(statement, dialect, |name| locals.contains(name));
+            let tree = crate::ddl::parse(quoted.as_deref().unwrap_or(statement), dialect);
             match (&tree.body, tree.kind) {
                 (Body::Set(assignments), _) => {
                     let is_local = |name: &str| locals.contains(name) && !name.starts_with("wsrep_");
@@ -141,6 +142,17 @@ impl Routine {
         }
         Some(())
     }
+}
+
+/// `SET role = 1` with the name in quotes, where it is a variable of the program. Outside of one, ROLE or PASSWORD there begin other
+/// statements.
+pub(crate) fn with_quoted_target(sql: &str, dialect: Dialect, is_local: impl Fn(&str) -> bool) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let [set, name, sign, ..] = tokens.as_slice() else { return None };
+    let assigns =
+        set.is_word(sql, "SET") && name.kind == TokenKind::Word && (sign.is_punct(b'=') || sign.is_punct(b':'));
+    (assigns && is_local(&name.text(sql).to_lowercase()))
+        .then(|| sql::spliced(sql, [(name.span.range(), sql::quote_name(name.text(sql)))]))
 }
 
 /// The text of `EXECUTE IMMEDIATE 'text' USING ..`, as a block that does the same. Without parameters the text is planned by itself.
@@ -204,6 +216,7 @@ mod tests {
             ("SET @x = 1, a = 2; UPDATE t SET n = @x;", Some("t")),
             ("UPDATE t SET n = 1; CALL `inner`();", Some("t w")),
             ("SELECT 1;", Some("")),
+            ("DECLARE role INT; SET role = 1; DELETE FROM t;", Some("t")),
             ("EXECUTE IMMEDIATE 'DELETE FROM t WHERE id = ?' USING a;", Some("t")),
             ("EXECUTE IMMEDIATE 'DROP TABLE t' USING a;", None),
             ("UPDATE t SET n = 1; ALTER TABLE t ADD m INT;", None),

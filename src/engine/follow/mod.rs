@@ -22,7 +22,7 @@ use crate::ddl::model::Settings;
 use crate::failure::sentence;
 use crate::migration::{Direction, Migration, Run, Runs, Text};
 use crate::plan::{ONE_TRANSACTION, Part, beyond_reading, part, routine};
-use crate::queries::{Name, Routine, SessionUse, called};
+use crate::queries::{Name, Routine, SessionUse, called, with_quoted_target};
 use crate::sql::{self, Block, Dialect, Source, Step, Token, comma_separated, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
@@ -277,6 +277,8 @@ impl Follower {
     /// Goes through a statement that may run others.
     async fn simple(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
         self.count_step(depth)?;
+        let quoted = with_quoted_target(sql, frame.dialect, |name| frame.locals.contains_key(name));
+        let sql = quoted.as_deref().unwrap_or(sql);
         let tokens = tokens(sql, frame.dialect);
         let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
         let name =

@@ -12,7 +12,7 @@ use crate::engine::session::MigrationSession;
 use crate::engine::triggers;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind};
-use crate::sql::{quote_name, without_secrets};
+use crate::sql::without_secrets;
 
 /// How often a node's progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
@@ -56,7 +56,7 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -
             None => of_migration(cx).await,
         };
         return match deliver(cx, statement, sql, sender, true).await {
-            Answer::Done => without_default_everywhere(cx, &before).await,
+            Answer::Done => super::without_default::everywhere(cx, &before).await,
             other => other,
         };
     }
@@ -141,27 +141,6 @@ async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
     open.session.query(limits).await?;
     reaches_all(&mut open.session, "").await?;
     Ok(Sender::Migration(open))
-}
-
-/// CREATE TABLE .. SELECT can make a column that takes NULL and has no default. The other nodes get the text of SHOW CREATE TABLE, which
-/// gives it the default NULL (10.11.19). So it is taken from them.
-async fn without_default_everywhere(cx: &mut Context<'_>, before: &str) -> Answer {
-    const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
-                           is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
-    let made = cx.statement(0).filter(|one| crate::plan::is_filled(&one.sql, cx.plan.dialect()));
-    let Some((index, table)) = made.and_then(|one| Some((one.index, one.table()?))) else { return Answer::Done };
-    let columns = async {
-        let rows = cx.observer(0).await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
-        let clause = |name: String| format!("ALTER COLUMN {} DROP DEFAULT", quote_name(&name));
-        rows.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, ClusterError>>()
-    };
-    match columns.await {
-        Ok(clauses) if clauses.is_empty() => Answer::Done,
-        Ok(clauses) => {
-            send_quietly(cx, index, format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")), before).await
-        }
-        Err(error) => Answer::Unsure(error.to_string()),
-    }
 }
 
 /// `reported` says whether the beginning and the end are reported.

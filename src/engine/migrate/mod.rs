@@ -6,6 +6,7 @@ mod locks;
 mod refusal;
 mod repeats;
 mod standing;
+mod unreplicated;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use locks::TableLocks;
 use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
 use repeats::{CompletedChange, Repeats};
 use standing::stands;
+pub(crate) use unreplicated::unreplicated_names;
 
 use super::apply::apply_for;
 use super::journal_writer::JournalWriter;
@@ -442,8 +444,14 @@ impl<'a> Migration<'a> {
             takes_errors: change.of_rows,
             ..request
         };
+        let tables: Vec<_> =
+            plan.statements.iter().filter(|one| one.rows.is_none()).flat_map(|one| one.names.clone()).collect();
         let around = self.writer.as_mut();
         let ended = apply_for(plan, self.connector, self.settings, request, around, sink, signals).await;
+        match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
+            Ok(names) => endpoint.beware_of(names),
+            Err(error) => tracing::warn!("The engines of the changed tables could not be read: {error}"),
+        }
         endpoint.open_doors();
         let ending = ended?;
         let answer = client.answer();

@@ -1,0 +1,47 @@
+//! CREATE TABLE .. SELECT can make a column that takes NULL and has no default, such as that of `MIN(id)`. No column definition says that.
+//! The other nodes get the text of SHOW CREATE TABLE, and make it DEFAULT NULL (10.11.19).
+
+use super::toi;
+use crate::cluster::ClusterError;
+use crate::engine::context::{Context, answer};
+use crate::engine::triggers::{NOT_ALLOWED, on_node};
+use crate::plan::filled_with_rows;
+use crate::run::Answer;
+use crate::sql::quote_name;
+
+/// Gives all nodes the same columns after the statement of the pass. `before` goes before a text in its session.
+pub(super) async fn everywhere(cx: &mut Context<'_>, before: &str) -> Answer {
+    try_everywhere(cx, before).await.unwrap_or_else(answer)
+}
+
+async fn try_everywhere(cx: &mut Context<'_>, before: &str) -> Result<Answer, ClusterError> {
+    const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
+                           is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
+    let Some(statement) = cx.statement(0) else { return Ok(Answer::Done) };
+    let Some((has_rows, table)) = filled_with_rows(&statement.sql, cx.plan.dialect()).zip(statement.table()) else {
+        return Ok(Answer::Done);
+    };
+    let columns = cx.observer(0).await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
+    if columns.is_empty() {
+        return Ok(Answer::Done);
+    }
+    // While the table is empty, each node can make it anew by itself.
+    if !has_rows {
+        match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
+            Err(error) if error.code() == Some(NOT_ALLOWED) => {}
+            done => return done.map(|()| Answer::Done),
+        }
+    }
+    let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
+    let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
+    let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
+    Ok(toi::send_quietly(cx, statement.index, sql, before).await)
+}
+
+async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &str) -> Result<(), ClusterError> {
+    for node in 1..cx.nodes.len() {
+        on_node(&mut cx.nodes, node, "", drop, false).await?;
+        on_node(&mut cx.nodes, node, before, create, false).await?;
+    }
+    Ok(())
+}
