@@ -5,15 +5,18 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::active_run::ActiveRun;
+use super::fence::Watcher;
 use super::migrate::ToolRequest;
+use super::migration_session::SessionKeeper;
 use super::nodes::Nodes;
-use super::session::SessionKeeper;
 use super::trial::AS_SENT;
-use super::watch::Watcher;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::event::{Event, Seconds};
 use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind};
+
+/// How often a node is looked at while something is waited for.
+pub(super) const POLL: Duration = Duration::from_millis(10);
 
 /// Holds nothing that belongs to one method; each driver keeps its own state.
 pub(super) struct Context<'a> {
@@ -149,9 +152,3 @@ pub(super) fn answer(error: ClusterError) -> Answer {
         false => Answer::Failed(error.into()),
     }
 }
-
-/// How often a node is looked at while something is waited for.
-pub(super) const POLL: Duration = Duration::from_millis(10);
-/// Why a statement has no text to be sent.
-pub(super) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
-    sent. End the run with `schema abort`, and apply the rest from its file.";

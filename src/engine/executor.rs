@@ -6,12 +6,12 @@ use tokio::time::sleep;
 
 use super::context::Context;
 use super::method::rsu::Rsu;
-use super::method::{copy, rows, toi};
+use super::method::{copy, rows, toi, without_default};
 use super::signals::Stop;
 use super::survey::{self, Surveyor};
 use super::turn::{self, Turns};
 use super::{blockers, guards, session, vet, watch, window};
-use crate::run::{Action, Answer, Extent, Goal, State};
+use crate::run::{Action, Answer, Direction, Extent, Goal, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
 pub(super) struct Executor<'a> {
@@ -64,7 +64,10 @@ impl<'a> Executor<'a> {
             Action::Kill { node } => rsu.kill(cx, node).await,
             Action::Clear => clear(cx, state).await,
             Action::Toi { direction } => {
-                let answer = toi::run(cx, direction).await;
+                let answer = match toi::run(cx, direction).await {
+                    Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
+                    other => other,
+                };
                 watch::lower(cx).await;
                 answer
             }

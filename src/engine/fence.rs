@@ -5,6 +5,14 @@ use std::collections::BTreeSet;
 use super::nodes::Nodes;
 use crate::cluster::{ClusterError, Session};
 
+/// What this process has done about the watches of its plan.
+#[derive(Default)]
+pub(super) struct Watcher {
+    pub(super) fence: Fence,
+    pub(super) made: BTreeSet<String>,
+    pub(super) removed: BTreeSet<String>,
+}
+
 /// The locks on all nodes.
 #[derive(Default)]
 pub(super) struct Fence {

@@ -78,22 +78,3 @@ async fn replaced(
     let left: Vec<String> = left.iter().map(|row| row.get("Key_name")).collect::<Result<_, _>>()?;
     Ok(keys.iter().map(|key| key.name.clone()).filter(|name| !left.contains(name)).collect())
 }
-
-/// What SHOW CREATE TABLE prints, so that the foreign keys make these keys again; `None` where one has no foreign key left.
-/// The server prints one element a line.
-pub(super) fn by_foreign_keys(shown: &str, keys: &[String]) -> Option<String> {
-    let end = shown.rfind("\n) ENGINE=")?;
-    let mut lines: Vec<String> = shown[..end].lines().map(|line| line.trim_end_matches(',').to_owned()).collect();
-    for key in keys.iter().map(|key| quote_name(key)) {
-        let head = format!("  KEY {key} ");
-        let at = lines.iter().position(|line| line.starts_with(&head))?;
-        let clause = format!(" FOREIGN KEY {} REFERENCES ", &lines[at][head.len()..]);
-        let of = lines.iter().rposition(|line| line.starts_with("  CONSTRAINT ") && line.contains(&clause))?;
-        let foreign = lines.remove(of);
-        // The key has the name of its constraint, unless the server has named both.
-        let unnamed = foreign.find(&clause).filter(|_| !foreign.starts_with(&format!("  CONSTRAINT {key} ")));
-        *lines.get_mut(at)? = foreign[unnamed.unwrap_or(0)..].to_owned();
-    }
-    let (head, elements) = lines.split_first()?;
-    Some(format!("{head}\n{}{}", elements.join(",\n"), &shown[end..]))
-}

@@ -26,6 +26,7 @@ mod left;
 mod look;
 mod method;
 pub mod migrate;
+mod migration_session;
 mod misfits;
 mod nodes;
 mod notify;

@@ -4,17 +4,14 @@
 //! saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new session goes on
 //! with the same settings and variables.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::context::{Context, NOT_KEPT, failed_by};
-use super::saved_values::{NAMES, SavedValues};
-use super::trial::AS_SENT;
-use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
-use crate::plan::{OWN_SESSION, Plan, PlannedStatement, SessionStep};
-use crate::queries::with_row_count;
+use super::context::{Context, failed_by};
+use super::migration_session::{MigrationSession, not_kept};
+use crate::cluster::ClusterError;
+use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
-use crate::sql::{Dialect, hex_text};
+use crate::sql::hex_text;
 
 /// The table in the journal's database that holds what a session would lose. A run's row goes when the run ends.
 const SAVED: &str = "saved_session";
@@ -22,27 +19,6 @@ const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
 /// ER_NO_SUCH_TABLE.
 const NO_TABLE: u16 = 1146;
-
-/// Keeps the session between the actions of a run.
-#[derive(Default)]
-pub(super) struct SessionKeeper {
-    open: Option<MigrationSession>,
-    /// Saved values that may hold a secret, by the statement after which they were saved. They stay in this process.
-    secret: BTreeMap<usize, String>,
-}
-
-/// A session, and what of the migration is in force in it.
-pub(super) struct MigrationSession {
-    pub(super) session: Session,
-    dialect: Dialect,
-    database: Option<String>,
-    /// The steps of the statements up to this one have run.
-    done: usize,
-    /// What `ROW_COUNT()` would be if nothing but the migration had been sent.
-    pub(super) row_count: i64,
-    /// The character set in which the migration has its statements read, where that is not utf8mb4.
-    charset: Option<String>,
-}
 
 impl MigrationSession {
     async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
@@ -127,92 +103,12 @@ impl MigrationSession {
         Ok(())
     }
 
-    /// The variables and the last id as they are now.
-    pub(super) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
-        let names = texts(&self.session.query(NAMES).await?)?;
-        let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
-        Ok(SavedValues::of(&names, &values))
-    }
-
     /// Runs the steps up to those of a statement, and enters its database.
     pub(super) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
         let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
         let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
         self.advance(cx.plan, statement.index, passed).await?;
         self.enter(statement.database.as_ref()).await
-    }
-
-    /// Runs the steps up to those of the statement `to`. Up to `passed` an earlier session has run them, and only the constant ones
-    /// run again.
-    pub(super) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
-        let from = self.done;
-        for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
-            let is_new = statement.index > passed;
-            for step in statement.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
-                self.step(step).await.map_err(|error| of_statement(error, statement))?;
-            }
-            self.done = statement.index;
-        }
-        Ok(())
-    }
-
-    async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
-        /// ER_BAD_DB_ERROR.
-        const NOT_MADE_YET: u16 = 1049;
-        if step.sql.is_empty() {
-            return Err(not_kept());
-        }
-        match self.enter(step.database.as_ref()).await {
-            Err(error) if error.code() == Some(NOT_MADE_YET) && step.constant => {}
-            entered => entered?,
-        }
-        if step.constant {
-            return self.set(&step.sql).await;
-        }
-        self.execute(&step.sql, true).await.map(drop)
-    }
-
-    /// Runs a SET, and notes the character set that it leaves. Our own texts stay in utf8mb4.
-    async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
-        self.read_as_written().await?;
-        self.session.execute(sql, None).await?;
-        let sets = self.session.query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {AS_SENT}")).await?;
-        let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
-        (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
-        Ok(())
-    }
-
-    async fn read_as_written(&mut self) -> Result<(), ClusterError> {
-        if let Some(charset) = &self.charset {
-            self.session.query(&format!("SET SESSION character_set_client = {charset}")).await?;
-        }
-        Ok(())
-    }
-
-    async fn enter(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
-        if let Some(name) = database.filter(|name| self.database.as_ref() != Some(name)) {
-            self.session.query(&format!("USE {}", quote_name(name))).await?;
-            self.database = Some(name.clone());
-        }
-        Ok(())
-    }
-
-    /// Sends a text of the migration, in its own character set. `looks_back`: it may ask for `ROW_COUNT()`.
-    pub(super) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
-        let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
-        self.read_as_written().await?;
-        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
-        if self.charset.is_some() && self.session.is_usable() {
-            self.session.query(AS_SENT).await?;
-        }
-        let outcome = outcome?;
-        self.row_count = i64::try_from(outcome.affected_rows).unwrap_or(i64::MAX);
-        Ok(outcome)
-    }
-
-    /// After a statement that may have dropped or made the default database.
-    pub(super) fn forget_database(&mut self) {
-        self.database = None;
     }
 }
 
@@ -279,20 +175,4 @@ fn is_of_format_2(plan: &Plan) -> bool {
 
 fn table(cx: &Context<'_>) -> String {
     format!("{}.{SAVED}", cx.run.writer.database())
-}
-
-fn not_kept() -> ClusterError {
-    ClusterError::Unsupported(NOT_KEPT.to_owned())
-}
-
-/// The server's error, with the statement at which the migration stands.
-fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
-    if let ClusterError::Server { message, .. } = &mut error {
-        *message = format!("{message} (at statement {}, {}:{})", statement.index, statement.file, statement.line);
-    }
-    error
-}
-
-fn texts(rows: &Rows) -> Result<Vec<Vec<Option<String>>>, ClusterError> {
-    rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
 }

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::implicit_keys;
 use super::trial::{LIMIT, has_safe_engines, unreplicated};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::ddl::model::Settings;
@@ -223,7 +222,7 @@ impl Twin {
     ) -> Result<bool, ClusterError> {
         let Some(scratch) = self.of(&name.database) else { return Ok(false) };
         let Ok(plain) = self.shown(session, name).await else { return Ok(false) };
-        let Some(create) = implicit_keys::by_foreign_keys(&plain, keys) else { return Ok(false) };
+        let Some(create) = by_foreign_keys(&plain, keys) else { return Ok(false) };
         let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
         session.query(&format!("USE {}", quote_name(scratch))).await?;
         for create in [&create, &plain] {
@@ -399,6 +398,25 @@ pub(super) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<(), Clus
         Ok(_) | Err(ClusterError::Server { .. }) => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+/// What SHOW CREATE TABLE prints, so that the foreign keys make these keys again; `None` where one has no foreign key left.
+/// The server prints one element a line.
+fn by_foreign_keys(shown: &str, keys: &[String]) -> Option<String> {
+    let end = shown.rfind("\n) ENGINE=")?;
+    let mut lines: Vec<String> = shown[..end].lines().map(|line| line.trim_end_matches(',').to_owned()).collect();
+    for key in keys.iter().map(|key| quote_name(key)) {
+        let head = format!("  KEY {key} ");
+        let at = lines.iter().position(|line| line.starts_with(&head))?;
+        let clause = format!(" FOREIGN KEY {} REFERENCES ", &lines[at][head.len()..]);
+        let of = lines.iter().rposition(|line| line.starts_with("  CONSTRAINT ") && line.contains(&clause))?;
+        let foreign = lines.remove(of);
+        // The key has the name of its constraint, unless the server has named both.
+        let unnamed = foreign.find(&clause).filter(|_| !foreign.starts_with(&format!("  CONSTRAINT {key} ")));
+        *lines.get_mut(at)? = foreign[unnamed.unwrap_or(0)..].to_owned();
+    }
+    let (head, elements) = lines.split_first()?;
+    Some(format!("{head}\n{}{}", elements.join(",\n"), &shown[end..]))
 }
 
 #[cfg(test)]

@@ -1,9 +1,6 @@
 //! Watches at work: their triggers are made and removed, fences go up and down, and backfills are replayed on what clients have written.
 
-use std::collections::BTreeSet;
-
 use super::context::{Context, answer, failed, failed_by};
-use super::fence::Fence;
 use super::guards;
 use super::method::rows::replay;
 use crate::cluster::ClusterError;
@@ -14,14 +11,6 @@ const WRITTEN_COLUMNS: &str =
     "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
 /// Literals in the triggers are as SHOW CREATE TABLE prints them.
 pub(super) const PLAIN_MODE: &str = "; SET SESSION sql_mode = ''";
-
-/// What this process has done about the watches of its plan.
-#[derive(Default)]
-pub(super) struct Watcher {
-    fence: Fence,
-    made: BTreeSet<String>,
-    removed: BTreeSet<String>,
-}
 
 /// Every watch, with the statement at which it ends.
 fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {

@@ -237,7 +237,7 @@ fn conditional(question: &Question) -> Suitability {
     let unasked =
         |one: &&Rejection| one.is_expected() && !accepts(WRITES_REJECTED) && !one.promise.is_some_and(accepts);
     if question.rejections.iter().any(|one| unasked(&one)) {
-        let text = rejected::in_words(question.rejections.iter().filter(unasked), question.roll_seconds);
+        let text = rejected::in_words(question.rejections.iter().filter(unasked), question.roll_seconds.map(seconds));
         let reason = Reason::new(WRITES_REJECTED, format!("RSU would make valid statements fail. {text}"));
         let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
         return Suitability::no(reason).under(conditions.into_iter().chain([condition]).collect());
@@ -247,7 +247,7 @@ fn conditional(question: &Question) -> Suitability {
                     RSU changes one node after the other, out of rotation, while the others serve."
             .to_owned();
     if !question.rejections.is_empty() {
-        text = format!("{text} {}", rejected::in_words(question.rejections.iter(), question.roll_seconds));
+        text = format!("{text} {}", rejected::in_words(question.rejections.iter(), question.roll_seconds.map(seconds)));
     }
     Suitability { guarded: true, ..Suitability::yes(Reason::new("roll-guarded", text)).under(conditions) }
 }

@@ -11,6 +11,7 @@ pub mod check;
 mod copy;
 mod data;
 mod decide;
+mod deferred;
 mod dependents;
 mod draft;
 mod drafter;
@@ -47,17 +48,18 @@ mod unreplicated;
 mod votes;
 
 pub use alternative::alternatives;
+pub use backfill::WantedWatch;
 pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
-pub use backfill::{Replay, ReplayedUpdate, WantedWatch, Watch};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub use copy::TableCopy;
 pub(crate) use copy::shell_word;
 pub(crate) use copy::{COPY_TOOL, Values, against_mode, table_copy};
-pub use data::{DataCheck, Parent, RowsMet, data_checks};
-pub(crate) use data::{defer_row_checks, forbids_duplicates};
+pub(crate) use data::forbids_duplicates;
+pub use data::{DataCheck, LateCheck, Parent, RowsMet, data_checks};
 pub use decide::{Decision, Question, Rolling, decide, seconds, size};
 pub(crate) use decide::{INSTALL_COPY_TOOL, ROLL_UNSAFE};
+pub(crate) use deferred::defer_row_checks;
 pub(crate) use dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use dependents::{dependents, taken};
 pub use draft::{Apart, Draft, Drafts, PartOf};
@@ -85,9 +87,9 @@ pub(crate) use session::{beyond_reading, lift_at};
 pub use situation::Situation;
 pub(crate) use time_zone::{UTC_OFFSETS, zones_differ};
 pub use types::{
-    Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Keeps, LateCheck,
-    LeftTable, Method, Override, Pass, Plan, PlannedStatement, Played, RowWork, SessionStep, Split, SplitStatement,
-    TableGuards,
+    Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Keeps, LeftTable,
+    Method, Override, Pass, Plan, PlannedStatement, Played, Replay, ReplayedUpdate, RowWork, SessionStep, Split,
+    SplitStatement, TableGuards, Watch,
 };
 pub(crate) use unreplicated::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use votes::stays_primary;

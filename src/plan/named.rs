@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::backfill::tables;
 use super::dependents::takes;
 use super::facts::TableName;
 use super::input::Input;
-use super::{Part, backfill, part};
+use super::{Part, part};
 use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::queries::{Name, Routine, change};
 use crate::sql::Dialect;
@@ -44,7 +45,7 @@ impl Named {
         let (tables, unqualified) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
             Some(change) => {
                 let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());
-                (backfill::tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
+                (tables(&change.named, database), nowhere.map(|(_, name)| name.clone()))
             }
             None => (tables_of(&tree, database), unqualified(&tree, database)),
         };
@@ -158,7 +159,7 @@ pub(super) fn read_by(
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
     let change = change(&format!("INSERT INTO `filled` {}", query.of(text)), dialect)?;
-    Some(backfill::tables(change.named.get(1..)?, database))
+    Some(tables(change.named.get(1..)?, database))
 }
 
 /// The views, the tables of triggers and grants, and those that a new table is filled from.

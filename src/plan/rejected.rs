@@ -1,7 +1,6 @@
 //! The valid statements that the guards of a roll reject: whether the application sends them, and what the plan says.
 
 use super::facts::TableName;
-use super::seconds;
 use crate::ddl::{Rejection, Writes};
 use crate::queries::{Known, Reading, Seen, Verb, lower, uses};
 use crate::sql::{Dialect, tokens};
@@ -57,15 +56,15 @@ pub(crate) fn is_among(seen: &Seen, writes: &Writes, table: &TableName, known: &
     }
 }
 
-/// Which statements fail, and for how long. `duration` is that of the roll, in seconds.
-pub(super) fn in_words<'a>(rejections: impl Iterator<Item = &'a Rejection>, duration: Option<f64>) -> String {
+/// Which statements fail, and for how long. `duration` is that of the roll.
+pub(super) fn in_words<'a>(rejections: impl Iterator<Item = &'a Rejection>, duration: Option<String>) -> String {
     let (mut kinds, mut seen) = (Vec::new(), Vec::new());
     for rejection in rejections {
         kinds.push(rejection.text.as_str());
         seen.extend(rejection.seen.iter().flatten().map(|query| format!("`{query}`")));
     }
     seen.truncate(MOST);
-    let long = duration.map_or_else(String::new, |duration| format!(" (about {})", seconds(duration)));
+    let long = duration.map_or_else(String::new, |duration| format!(" (about {duration})"));
     let seen = if seen.is_empty() { String::new() } else { format!(" Seen lately: {}.", seen.join("; ")) };
     format!("Until all nodes have changed{long}, the guards reject {}.{seen}", kinds.join("; and "))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
-use super::{DataCheck, Need, Policy, Rates, TableCopy, Watch};
+use super::{LateCheck, Need, Policy, Rates, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::queries::{Parts, Routine};
@@ -139,24 +139,6 @@ pub struct SessionStep {
     /// It does the same whenever it runs, so a new session gets it again. What the others leave is saved.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub constant: bool,
-}
-
-/// A question to the rows whose answer a run has to wait for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LateCheck {
-    /// What is looked for, to be followed by what was found.
-    pub what: String,
-    /// The query. The rows that it returns stand in the way.
-    pub sql: String,
-    /// The query returns keys or values that show which rows it found.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub shows_keys: bool,
-}
-
-impl From<DataCheck> for LateCheck {
-    fn from(check: DataCheck) -> Self {
-        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys }
-    }
 }
 
 /// A change of columns by new ones.
@@ -613,4 +595,43 @@ impl RowWork {
     pub(crate) fn in_parts(unit: usize, parts: Parts) -> Self {
         Self { unit, parts: Some(parts), ..Self::default() }
     }
+}
+
+/// Triggers on one table, from one statement to the one that this belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watch {
+    /// The name of its lock, and of its records.
+    pub name: String,
+    /// The table.
+    pub table: TableName,
+    /// The triggers are made before this statement.
+    pub from: usize,
+    /// The triggers.
+    pub triggers: Vec<GuardObject>,
+    /// They record the writes that they let pass. Those of LOCK TABLES do not.
+    pub records: bool,
+    /// What is run on the recorded rows. Then the fence is only up for the last moment; else all the time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Replay>,
+}
+
+/// The UPDATEs of a backfill, to be run again on rows that clients have written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replay {
+    /// The statement in whose database and settings they run.
+    pub statement: usize,
+    /// In order.
+    pub updates: Vec<ReplayedUpdate>,
+    /// Only rows are touched in which this column is NULL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub where_null: Option<String>,
+}
+
+/// One UPDATE of a [`Replay`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayedUpdate {
+    /// The text.
+    pub sql: String,
+    /// Where keys are put into it.
+    pub parts: Parts,
 }

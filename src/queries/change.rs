@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
 
 use super::SessionUse;
-use super::divide::{self, Divisible, WhyNotDivisible};
+use super::divide::{self, AGGREGATES, Divisible, WhyNotDivisible};
 use super::syntax::{Name, name, parse, targets};
 use crate::ddl::ast::is_volatile;
 use crate::sql::{Dialect, Token, find_outside, spliced, text_of, tokens};
@@ -249,28 +249,6 @@ fn joined(sql: &str, dialect: Dialect) -> Option<String> {
         before.filter(|token| token.is_punct(b',')).map(|comma| (comma.span.range(), " JOIN ")).collect();
     (!joins.is_empty()).then(|| spliced(sql, joins))
 }
-
-/// Functions that gather rows, in lower case.
-pub(super) const AGGREGATES: &[&str] = &[
-    "avg",
-    "bit_and",
-    "bit_or",
-    "bit_xor",
-    "count",
-    "group_concat",
-    "json_arrayagg",
-    "json_objectagg",
-    "max",
-    "min",
-    "std",
-    "stddev",
-    "stddev_pop",
-    "stddev_samp",
-    "sum",
-    "var_pop",
-    "var_samp",
-    "variance",
-];
 
 /// What a walk over the whole statement finds.
 #[derive(Default)]

@@ -14,7 +14,6 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
 
 use super::SessionUse;
-use super::change::AGGREGATES;
 use super::syntax::{Name, factors, name, targets};
 use crate::ddl::ast::is_volatile;
 use crate::ddl::gives_one_value;
@@ -235,6 +234,28 @@ fn first_table(query: &Query) -> Option<JoinedTable> {
     let first = tables.first().filter(|_| plain)?;
     one_of(&tables, first.shown.as_deref().unwrap_or(&first.name.1))
 }
+
+/// Functions that gather rows, in lower case.
+pub(super) const AGGREGATES: &[&str] = &[
+    "avg",
+    "bit_and",
+    "bit_or",
+    "bit_xor",
+    "count",
+    "group_concat",
+    "json_arrayagg",
+    "json_objectagg",
+    "max",
+    "min",
+    "std",
+    "stddev",
+    "stddev_pop",
+    "stddev_samp",
+    "sum",
+    "var_pop",
+    "var_samp",
+    "variance",
+];
 
 #[cfg(test)]
 mod tests {

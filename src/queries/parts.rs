@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::update::condition;
 use super::{Change, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table};
-use crate::sql::{Dialect, TableName, find_outside, quote_name, tokens};
+use crate::sql::{Dialect, TableName, quote_name};
 
 /// How the values of a key's column are written into SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,18 +140,6 @@ fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
         return format!("{}\n WHERE {condition}{}", &sql[..from], &sql[to..]);
     }
     format!("{} ({}\n) AND {condition}{}", &sql[..from], &sql[from..to], &sql[to..])
-}
-
-/// The condition of the outermost WHERE, or the place where one would stand.
-pub(super) fn condition(sql: &str, dialect: Dialect) -> (usize, usize) {
-    let tokens = tokens(sql, dialect);
-    // A `;` stands at the end where the delimiter is another one.
-    let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
-    let end = last.map_or(sql.len(), |token| token.span.end as usize);
-    match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {
-        Some(at) => (tokens[at].span.end as usize, end),
-        None => (end, end),
-    }
 }
 
 impl Parts {

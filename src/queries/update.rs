@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::parts::condition;
 use super::{Change, Verb};
 use crate::sql::{Dialect, Token, comma_separated, find_outside, text_of, tokens};
 
@@ -56,5 +55,17 @@ impl UpdateShape {
             has_condition: from != to,
             only_where_null: only_where_null.filter(|column| !words.contains(column)),
         })
+    }
+}
+
+/// The condition of the outermost WHERE, or the place where one would stand.
+pub(super) fn condition(sql: &str, dialect: Dialect) -> (usize, usize) {
+    let tokens = tokens(sql, dialect);
+    // A `;` stands at the end where the delimiter is another one.
+    let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
+    let end = last.map_or(sql.len(), |token| token.span.end as usize);
+    match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {
+        Some(at) => (tokens[at].span.end as usize, end),
+        None => (end, end),
     }
 }

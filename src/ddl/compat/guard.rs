@@ -7,8 +7,8 @@
 use super::column_types::{self, Limit};
 use super::preparation::Preparation;
 use super::refusal::refusal;
+use super::rejection::{Rejection, Writes};
 use super::render::{qualified, type_of};
-
 use super::witness::{self, KeyGuard, ParentGuard, is_written};
 use crate::ddl::ast::{BaseType, Body, KeyType, Operation, ReferentialAction, Statement};
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
@@ -385,4 +385,35 @@ fn of_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
     }
     rewritten.push_str(&text[from..]);
     Some(rewritten)
+}
+
+impl Guard {
+    /// The valid statements that it rejects.
+    pub(crate) fn rejections(&self) -> Vec<Rejection> {
+        match self {
+            Self::Refuse { fault: Fault::NotAscii(column), .. } => {
+                let text = format!("a write of other characters than ASCII to `{column}` (error 1366)");
+                vec![Rejection { promise: Some("ascii-only"), ..Rejection::new(Writes::Any, text) }]
+            }
+            Self::Refuse { .. } => {
+                let text = "a write of a value that fits only one schema, also with IGNORE or without strict mode";
+                vec![Rejection::new(Writes::Ignoring, text)]
+            }
+            // The statement is an error under the old schema.
+            Self::Keep { .. } | Self::KeepInZone { .. } | Self::Unused { .. } => Vec::new(),
+            Self::Key(key) => key.rejections(),
+            Self::Parent(key) => key.rejections(),
+        }
+    }
+}
+
+/// The valid statements that these guards reject, each once.
+pub(crate) fn rejections(guards: &[Guard]) -> Vec<Rejection> {
+    let mut all: Vec<Rejection> = Vec::new();
+    for rejection in guards.iter().flat_map(Guard::rejections) {
+        if !all.contains(&rejection) {
+            all.push(rejection);
+        }
+    }
+    all
 }

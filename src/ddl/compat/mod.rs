@@ -23,10 +23,9 @@ mod tests;
 mod witness;
 
 pub use back::{WayBack, way_back};
-pub(crate) use guard::preparation;
 pub use guard::{Fault, Guard, Piece};
+pub(crate) use guard::{preparation, rejections};
 pub use preparation::Preparation;
-pub(crate) use rejection::rejections;
 pub use rejection::{Rejection, Writes};
 pub use repair::repair_table;
 pub use witness::{KeyGuard, ParentGuard};

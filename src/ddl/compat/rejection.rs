@@ -1,7 +1,5 @@
 //! Statements that are valid before a change and after it, and that fail while guards are there.
 
-use super::guard::{Fault, Guard};
-
 /// Which statements of clients are meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Writes {
@@ -52,35 +50,4 @@ impl Rejection {
             (writes, None) => *writes == Writes::Deleting,
         }
     }
-}
-
-impl Guard {
-    /// The valid statements that it rejects.
-    pub(crate) fn rejections(&self) -> Vec<Rejection> {
-        match self {
-            Self::Refuse { fault: Fault::NotAscii(column), .. } => {
-                let text = format!("a write of other characters than ASCII to `{column}` (error 1366)");
-                vec![Rejection { promise: Some("ascii-only"), ..Rejection::new(Writes::Any, text) }]
-            }
-            Self::Refuse { .. } => {
-                let text = "a write of a value that fits only one schema, also with IGNORE or without strict mode";
-                vec![Rejection::new(Writes::Ignoring, text)]
-            }
-            // The statement is an error under the old schema.
-            Self::Keep { .. } | Self::KeepInZone { .. } | Self::Unused { .. } => Vec::new(),
-            Self::Key(key) => key.rejections(),
-            Self::Parent(key) => key.rejections(),
-        }
-    }
-}
-
-/// The valid statements that these guards reject, each once.
-pub(crate) fn rejections(guards: &[Guard]) -> Vec<Rejection> {
-    let mut all: Vec<Rejection> = Vec::new();
-    for rejection in guards.iter().flat_map(Guard::rejections) {
-        if !all.contains(&rejection) {
-            all.push(rejection);
-        }
-    }
-    all
 }

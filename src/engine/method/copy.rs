@@ -3,7 +3,8 @@
 use super::new_column::NewColumn;
 use super::pt_osc::PtOsc;
 use crate::cluster::ClusterError;
-use crate::engine::context::{Context, NOT_KEPT, failed};
+use crate::engine::context::{Context, failed};
+use crate::engine::migration_session::NOT_KEPT;
 use crate::run::Answer;
 
 /// The driver that the pass needs. There is none where the journal does not hold the statement.

@@ -7,4 +7,4 @@ pub(super) mod pt_osc;
 pub(super) mod rows;
 pub(super) mod rsu;
 pub(super) mod toi;
-mod without_default;
+pub(super) mod without_default;

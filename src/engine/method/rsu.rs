@@ -11,8 +11,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
-use crate::engine::context::{Context, NOT_KEPT, failed, failed_by};
+use crate::engine::context::{Context, failed, failed_by};
 use crate::engine::look::{Provider, provider};
+use crate::engine::migration_session::NOT_KEPT;
 use crate::engine::signals::Stop;
 use crate::engine::turn::Turns;
 use crate::engine::{guards, triggers};

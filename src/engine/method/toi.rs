@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Session};
-use crate::engine::context::{Context, NOT_KEPT, failed};
+use crate::engine::context::{Context, failed};
 use crate::engine::look::{changes_or, provider};
 use crate::engine::migrate::ClientSession;
-use crate::engine::session::MigrationSession;
+use crate::engine::migration_session::{MigrationSession, NOT_KEPT};
 use crate::engine::triggers;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind};
@@ -55,10 +55,7 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -
             Some(client) => Ok(Sender::Client(client)),
             None => of_migration(cx).await,
         };
-        return match deliver(cx, statement, sql, sender, true).await {
-            Answer::Done => super::without_default::everywhere(cx, &before).await,
-            other => other,
-        };
+        return deliver(cx, statement, sql, sender, true).await;
     }
     let back = cx.statement(0).and_then(|statement| statement.way_back.as_ref());
     let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {

@@ -6,12 +6,13 @@ use crate::cluster::ClusterError;
 use crate::engine::context::{Context, answer};
 use crate::engine::triggers::{NOT_ALLOWED, on_node};
 use crate::plan::filled_with_rows;
-use crate::run::Answer;
+use crate::run::{Answer, Direction};
 use crate::sql::quote_name;
 
-/// Gives all nodes the same columns after the statement of the pass. `before` goes before a text in its session.
-pub(super) async fn everywhere(cx: &mut Context<'_>, before: &str) -> Answer {
-    try_everywhere(cx, before).await.unwrap_or_else(answer)
+/// Gives all nodes the same columns after the statement of the pass.
+pub(in crate::engine) async fn everywhere(cx: &mut Context<'_>) -> Answer {
+    let Some((_, _, before)) = cx.text(0, Direction::Forward) else { return Answer::Done };
+    try_everywhere(cx, &before).await.unwrap_or_else(answer)
 }
 
 async fn try_everywhere(cx: &mut Context<'_>, before: &str) -> Result<Answer, ClusterError> {

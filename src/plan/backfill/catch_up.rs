@@ -9,16 +9,55 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{ColumnName, RowChange};
-use super::watch::{Replay, ReplayedUpdate, Writes};
+use super::wanted::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
-use crate::plan::Draft;
 use crate::plan::facts::TableName;
-use crate::queries::{Parts, Thing, UpdateShape, Verb};
+use crate::plan::{Draft, Replay, ReplayedUpdate};
+use crate::queries::{Parts, Thing, UpdateShape, Uses, Verb};
 use crate::sql::quote_name;
 
 /// The columns that the migration has added.
 type Added = BTreeMap<ColumnName, Column>;
+
+/// A column, in lower case.
+pub(super) type ColumnName = (TableName, String);
+
+/// A row change.
+#[derive(Clone, Debug)]
+pub(super) struct RowChange {
+    pub(super) statement: usize,
+    /// `None`: its effect is unknown.
+    pub(super) verb: Option<Verb>,
+    /// The tables that it changes.
+    pub(super) tables: Vec<TableName>,
+    /// The columns that an UPDATE sets. Empty: any.
+    pub(super) sets: BTreeSet<String>,
+    pub(super) reads: Uses,
+    /// Set for an UPDATE that can run on single rows.
+    pub(super) backfill: Option<Backfill>,
+    /// The schema change from which on it cannot run again, and how it could be replayed until then.
+    pub(super) ended: Option<(usize, Option<CatchUp>)>,
+}
+
+impl RowChange {
+    pub(super) fn places(&self) -> impl Iterator<Item = ColumnName> {
+        self.tables.iter().flat_map(|table| self.sets.iter().map(|set| (table.clone(), set.clone())))
+    }
+
+    pub(super) fn reads(&self, (table, column): &ColumnName) -> bool {
+        self.reads.of(&Thing::column(table, column)).is_some()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.is_some()
+    }
+
+    pub(super) fn names(&self, place: &ColumnName) -> bool {
+        let is_key = |backfill: &Backfill| backfill.keys().any(|key| key == place.1);
+        let is_own = self.sets.contains(&place.1) || self.backfill.as_ref().is_some_and(is_key);
+        self.reads(place) || self.tables.contains(&place.0) && is_own
+    }
+}
 
 /// An UPDATE that can run on single rows.
 #[derive(Clone, Debug)]

@@ -4,17 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::catch_up::{Backfill, CatchUp, changed, filled, is_not_default, replayed};
+use super::catch_up::{Backfill, CatchUp, ColumnName, RowChange, changed, filled, is_not_default, replayed};
 use super::transactions::tables;
-use super::watch::{Purpose, WantedWatch, Writes};
+use super::wanted::{Purpose, WantedWatch, Writes};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
 use crate::plan::Draft;
 use crate::plan::facts::TableName;
 use crate::queries::{Change, Known, Reading, Thing, UpdateShape, Use, Uses, Verb, lower, uses};
-
-/// A column, in lower case.
-pub(super) type ColumnName = (TableName, String);
 
 /// The row changes so far, and the columns that the migration has added. Names are in lower case.
 #[derive(Clone, Debug)]
@@ -26,43 +23,6 @@ pub(in crate::plan) struct RowHistory {
     changes: Vec<RowChange>,
     /// Columns that no client knows, as they were when they were added.
     added: BTreeMap<ColumnName, Column>,
-}
-
-/// A row change.
-#[derive(Clone, Debug)]
-pub(super) struct RowChange {
-    pub(super) statement: usize,
-    /// `None`: its effect is unknown.
-    pub(super) verb: Option<Verb>,
-    /// The tables that it changes.
-    pub(super) tables: Vec<TableName>,
-    /// The columns that an UPDATE sets. Empty: any.
-    pub(super) sets: BTreeSet<String>,
-    pub(super) reads: Uses,
-    /// Set for an UPDATE that can run on single rows.
-    pub(super) backfill: Option<Backfill>,
-    /// The schema change from which on it cannot run again, and how it could be replayed until then.
-    ended: Option<(usize, Option<CatchUp>)>,
-}
-
-impl RowChange {
-    pub(super) fn places(&self) -> impl Iterator<Item = ColumnName> {
-        self.tables.iter().flat_map(|table| self.sets.iter().map(|set| (table.clone(), set.clone())))
-    }
-
-    pub(super) fn reads(&self, (table, column): &ColumnName) -> bool {
-        self.reads.of(&Thing::column(table, column)).is_some()
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        self.ended.is_some()
-    }
-
-    fn names(&self, place: &ColumnName) -> bool {
-        let is_key = |backfill: &Backfill| backfill.keys().any(|key| key == place.1);
-        let is_own = self.sets.contains(&place.1) || self.backfill.as_ref().is_some_and(is_key);
-        self.reads(place) || self.tables.contains(&place.0) && is_own
-    }
 }
 
 /// What a schema change takes away from those who name it.

@@ -1,7 +1,7 @@
 //! LOCK TABLES. A lock holds on one node, and a schema change would wait for it. A migration that locks has asked that nobody writes,
 //! so a fence on every node stands in for the lock.
 
-use super::watch::WantedWatch;
+use super::wanted::WantedWatch;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;

@@ -4,13 +4,14 @@
 //! other. And they are a fence: while the run holds a named lock on the node, they refuse such a write with error 1205. A run that stops
 //! or dies lets go of the lock, so a fence never outlives it; the record goes on.
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::wanted::{Purpose, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
-use crate::plan::{Draft, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Situation, Strategy, seconds};
-use crate::queries::Parts;
+use crate::plan::{
+    Draft, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Replay, Situation, Strategy, Watch, seconds,
+};
 use crate::sql::quote_name;
 
 /// Accepting this code lets what clients write during a long backfill be lost with its source.
@@ -24,100 +25,11 @@ pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS: &str = "written_key";
 
-/// Triggers on one table, from one statement to the one that this belongs to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Watch {
-    /// The name of its lock, and of its records.
-    pub name: String,
-    /// The table.
-    pub table: TableName,
-    /// The triggers are made before this statement.
-    pub from: usize,
-    /// The triggers.
-    pub triggers: Vec<GuardObject>,
-    /// They record the writes that they let pass. Those of LOCK TABLES do not.
-    pub records: bool,
-    /// What is run on the recorded rows. Then the fence is only up for the last moment; else all the time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replay: Option<Replay>,
-}
-
 impl Watch {
     /// The fence that stands for a lock on a table.
     pub(crate) fn of_lock(table: TableName) -> Self {
         WantedWatch::of_lock(table, 0, 0).watch(0, None, "")
     }
-}
-
-/// The UPDATEs of a backfill, to be run again on rows that clients have written.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Replay {
-    /// The statement in whose database and settings they run.
-    pub statement: usize,
-    /// In order.
-    pub updates: Vec<ReplayedUpdate>,
-    /// Only rows are touched in which this column is NULL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub where_null: Option<String>,
-}
-
-/// One UPDATE of a [`Replay`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplayedUpdate {
-    /// The text.
-    pub sql: String,
-    /// Where keys are put into it.
-    pub parts: Parts,
-}
-
-/// Conditions over NEW and OLD for each kind of write. `None`: no such write is meant.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Writes {
-    pub(super) insert: Option<String>,
-    pub(super) update: Option<String>,
-    pub(super) delete: Option<String>,
-}
-
-impl Writes {
-    pub(super) fn all() -> Self {
-        let any = || Some("TRUE".to_owned());
-        Self { insert: any(), update: any(), delete: any() }
-    }
-
-    fn by_event(&self) -> [(&'static str, Option<&str>); 3] {
-        [("INSERT", self.insert.as_deref()), ("UPDATE", self.update.as_deref()), ("DELETE", self.delete.as_deref())]
-    }
-}
-
-/// Why writes are watched.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// The migration has locked the table.
-    Lock,
-    /// A later statement takes away what a backfill has read.
-    Source {
-        /// That, in words.
-        what: String,
-        /// Its values are nowhere afterwards, or something else has its name.
-        for_good: bool,
-        /// Clients are not expected to have left it: it is copied, or its name stays.
-        in_use: bool,
-    },
-    /// A column that a backfill has filled becomes NOT NULL.
-    NotNull,
-}
-
-/// A watch that the statements call for, before methods and privileges are known.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WantedWatch {
-    pub(super) table: TableName,
-    pub(super) from: usize,
-    pub(super) until: usize,
-    pub(super) purpose: Purpose,
-    /// The writes that must not pass the fence.
-    pub(super) fenced: Writes,
-    /// The writes after which a row needs the backfill again, and that backfill.
-    pub(super) replay: Option<(Writes, Replay)>,
 }
 
 /// What becomes of a wanted watch.
@@ -150,15 +62,6 @@ pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement
 }
 
 impl WantedWatch {
-    pub(super) fn of_lock(table: TableName, from: usize, until: usize) -> Self {
-        Self { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None }
-    }
-
-    /// The table.
-    pub fn table(&self) -> &TableName {
-        &self.table
-    }
-
     /// `within` are the statements from the first to the last.
     fn outcome(&self, number: usize, within: &[PlannedStatement], situation: &Situation<'_>) -> Outcome {
         let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);

@@ -12,10 +12,11 @@ mod source;
 mod tests;
 
 pub use late::RowsMet;
-pub(crate) use late::defer_row_checks;
 use source::{Source, Value};
 
-use super::{LateCheck, Rows};
+use serde::{Deserialize, Serialize};
+
+use super::Rows;
 use crate::ddl::ast::{
     Body, CheckDef, ColumnDef, DefaultValue, Expr, KeyDef, KeyType, ObjectName, Operation, PartitionOp, References,
     Statement,
@@ -26,6 +27,24 @@ use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
 /// How many rows that stand in the way are shown.
 const SAMPLES: usize = 5;
+
+/// A question to the rows whose answer a run has to wait for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateCheck {
+    /// What is looked for, to be followed by what was found.
+    pub what: String,
+    /// The query. The rows that it returns stand in the way.
+    pub sql: String,
+    /// The query returns keys or values that show which rows it found.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shows_keys: bool,
+}
+
+impl From<DataCheck> for LateCheck {
+    fn from(check: DataCheck) -> Self {
+        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys }
+    }
+}
 
 /// One question to the rows of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]

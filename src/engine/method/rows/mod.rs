@@ -20,10 +20,10 @@ use marks::{Mark, Marks};
 pub(in crate::engine) use sweep::until_few;
 
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::engine::context::{Context, NOT_KEPT};
+use crate::engine::context::Context;
 use crate::engine::migrate::RowsLeft;
+use crate::engine::migration_session::{MigrationSession, NOT_KEPT};
 use crate::engine::planner::looks_at_few;
-use crate::engine::session::MigrationSession;
 use crate::engine::watch;
 use crate::event::Event;
 use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};

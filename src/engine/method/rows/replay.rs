@@ -8,8 +8,8 @@ use super::parts::keys;
 use super::throttle::wait_for_room;
 use super::{TRIES, begin, commit, lost};
 use crate::cluster::ClusterError;
-use crate::engine::context::{Context, NOT_KEPT};
-use crate::engine::session::MigrationSession;
+use crate::engine::context::Context;
+use crate::engine::migration_session::{MigrationSession, NOT_KEPT};
 use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS, Watch};
 use crate::sql::quote_name;
 

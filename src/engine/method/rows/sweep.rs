@@ -9,9 +9,9 @@ use super::throttle::wait_for_room;
 use super::{FEW as FEW_ROWS, TRIES, lost};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::context::Context;
+use crate::engine::migration_session::MigrationSession;
 use crate::engine::pace::rest;
 use crate::engine::planner::looks_at_few;
-use crate::engine::session::MigrationSession;
 use crate::plan::{Again, PlannedStatement};
 use crate::queries::Parts;
 
