@@ -572,7 +572,8 @@ async fn row_changes_keep_their_variables() -> Result<(), Error> {
         insert into log (n) values (4);";
     schema(&sandbox, &["apply", "--yes", "-e", sql]).expect_code(0);
     let found = node.value("select group_concat(n, ifnull(hex(name), '') order by id) from ap_var.log").await?;
-    assert_eq!(found.as_deref(), Some("101,1025AC3BC72696368,109,204"));
+    // After SET NAMES latin1 the server reads the two bytes of the umlaut as two letters, as from the plain client.
+    assert_eq!(found.as_deref(), Some("101,1025AC383C2BC72696368,109,204"));
     assert_equal(&sandbox, "ap_var.t").await;
     Ok(())
 }
