@@ -554,7 +554,8 @@ async fn rows_in_the_way_are_shown() -> Result<(), Error> {
             "ALTER TABLE plan_rows.t ADD q INT NOT NULL DEFAULT 0, ADD FOREIGN KEY (q) REFERENCES plan_rows.p (id)",
             "rows-orphans",
         ),
-        ("ALTER TABLE plan_rows.t MODIFY b INT, ADD UNIQUE (b)", "rows-unchecked"),
+        ("ALTER TABLE plan_rows.t MODIFY b INT, ADD UNIQUE (b)", "rows-out-of-range"),
+        ("ALTER TABLE plan_rows.t MODIFY a DOUBLE(8,1), ADD UNIQUE (a)", "rows-unchecked"),
         ("SET sql_mode = 'ANSI_QUOTES'; ALTER TABLE plan_rows.t ADD CHECK (\"n\" > 5)", "rows-violations"),
     ] {
         let (ran, plan) = planned(&sandbox, sql, &[]);
@@ -562,8 +563,11 @@ async fn rows_in_the_way_are_shown() -> Result<(), Error> {
         let found = plan.to_string();
         assert!(found.contains(&format!("\"code\":\"{code}\"")), "{sql}: {found}");
     }
-    let (_, plan) =
-        planned(&sandbox, "ALTER TABLE plan_rows.t MODIFY b INT, ADD UNIQUE (b)", &["--accept", "rows-unchecked"]);
+    let (_, plan) = planned(
+        &sandbox,
+        "ALTER TABLE plan_rows.t MODIFY a DOUBLE(8,1), ADD UNIQUE (a)",
+        &["--accept", "rows-unchecked"],
+    );
     assert!(!codes(&plan, "reasons").contains(&"rows-unchecked".to_owned()), "{plan}");
     // New columns without a value, and new tables, have nothing to ask.
     for sql in [
