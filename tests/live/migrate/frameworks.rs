@@ -12,13 +12,14 @@ use galera_schema::ddl::ast::Class;
 use galera_schema::ddl::parse;
 use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use galera_schema::sql::{Dialect, ServerVersion, split};
+use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder};
 use tempfile::NamedTempFile;
 use tokio::task::JoinHandle;
 
 use super::{config, ran, through};
-use crate::support::{Ran, database, program, shared};
+use crate::support::{Ran, database, program, shared, trial};
 
 /// The rows of the table that changes; `SCHEMA_TEST_ROWS` gives another number.
 static ROWS: LazyLock<u64> = LazyLock::new(|| {
@@ -434,15 +435,24 @@ async fn changes(node: &Node, database: &str, since: &str) -> Result<Vec<String>
     Ok(changes)
 }
 
-pub async fn frameworks_end_as_without_the_endpoint() -> Result<(), Error> {
-    let sandbox = shared().await;
-    let started = Instant::now();
+/// Three frameworks a test, so that none comes near the time limit on a busy machine.
+pub fn tests() -> Vec<Trial> {
     // SCHEMA_TEST_FRAMEWORK=NAME,NAME runs some of them.
     let only = std::env::var("SCHEMA_TEST_FRAMEWORK").ok();
     let chosen: Vec<&Framework> = FRAMEWORKS
         .iter()
         .filter(|one| only.as_ref().is_none_or(|only| only.split(',').any(|name| one.name == name)))
         .collect();
+    let test = |some: Vec<&'static Framework>| {
+        let names: Vec<&str> = some.iter().map(|one| one.name).collect();
+        trial(&format!("migrate::frameworks::{}", names.join("_")), move || end_as_without_the_endpoint(some))
+    };
+    chosen.chunks(3).map(<[_]>::to_vec).map(test).collect()
+}
+
+async fn end_as_without_the_endpoint(chosen: Vec<&'static Framework>) -> Result<(), Error> {
+    let sandbox = shared().await;
+    let started = Instant::now();
     installed();
     // A server of its own, where nothing else happens.
     let server = Scoped::up("direct", &Options { nodes: 1, ..Options::default() }).await?;

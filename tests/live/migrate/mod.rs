@@ -19,8 +19,8 @@ use crate::support::{Ran, database, program, schema, shared, trial, until};
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     let mut tests = applications::tests();
+    tests.extend(frameworks::tests());
     tests.extend([
-        trial("migrate::frameworks_end_as_without_the_endpoint", frameworks::frameworks_end_as_without_the_endpoint),
         trial("migrate::a_session_keeps_what_it_has", a_session_keeps_what_it_has),
         trial("migrate::refusals_are_errors_that_a_server_could_give", refusals_are_errors_that_a_server_could_give),
         trial("migrate::a_command_that_was_killed_goes_on", a_command_that_was_killed_goes_on),
