@@ -1,7 +1,7 @@
 //! What a statement leaves to see, and whether it may be sent once more: a run asks both when the answer to it was not heard.
 
 use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
-use crate::ddl::model::Applied;
+use crate::ddl::model::{Applied, Table};
 
 /// Whether the statement must leave another definition behind when it succeeds. Only where that is certain: something is
 /// added, dropped or renamed, and no IF [NOT] EXISTS allows for it to be done already.
@@ -14,7 +14,14 @@ pub(super) fn must_show(tree: &Statement, applied: &Applied) -> bool {
     };
     // A column that is dropped and added again may be what it was.
     let same = applied.before.as_deref().zip(applied.after.as_deref());
-    certain && !trades_keys(tree) && !same.is_some_and(|(before, after)| before.same_definition(after))
+    let is_same = |(before, after): (&Table, &Table)| before.same_definition(after) || replaces_key(before, after);
+    certain && !trades_keys(tree) && !same.is_some_and(is_same)
+}
+
+/// Whether a new key takes the place of one that the server has made for a foreign key. The two may be printed alike.
+fn replaces_key(before: &Table, after: &Table) -> bool {
+    let implicit = |table: &Table| table.keys.iter().filter(|key| key.generated_for_fk).count();
+    implicit(after) < implicit(before) && after.keys.len() == before.keys.len()
 }
 
 /// Whether it drops keys and adds some. The server leaves one that is the same where it stands.
