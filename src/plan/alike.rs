@@ -64,8 +64,7 @@ impl Drafter<'_> {
 
 /// Whether what stands for a statement would run triggers, which ALTER TABLE does not.
 pub(super) fn runs_triggers(draft: &Draft, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
-    draft.alike.as_ref().is_some_and(|alike| alike.updates)
-        && draft.tables.iter().any(|table| sizes.get(table).is_some_and(|facts| !facts.triggers.is_empty()))
+    draft.alike.as_ref().is_some_and(|alike| alike.updates) && draft.has_triggers(sizes)
 }
 
 /// Whether the table of a statement is the same in the end, whichever way was taken.

@@ -375,6 +375,7 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
         why
     });
     let facts = draft.tables.first().and_then(|table| situation.sizes.get(table));
+    let without_triggers = facts.filter(|_| !draft.has_triggers(situation.sizes));
     let stall_seconds = node_seconds(&draft.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     decide(&Question {
@@ -391,11 +392,10 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
         misfits: situation.misfits.get(&draft.index),
         new_column: draft.new_column.is_some()
             && !situation.unguardable.contains_key(&draft.index)
-            && facts.is_some_and(|facts| facts.triggers.is_empty()),
+            && without_triggers.is_some(),
         // A table that the plan itself makes is empty: there is nothing to copy.
         copy: draft.copy.as_ref().filter(|_| !draft.fresh),
-        copies: facts
-            .and_then(|facts| (facts.triggers.is_empty() && facts.referred_by.is_empty()).then_some(situation.copies)),
+        copies: without_triggers.and_then(|facts| facts.referred_by.is_empty().then_some(situation.copies)),
         toi: Estimate { stall_seconds, ..Estimate::default() },
         uncertainty: situation.rates.uncertainty(),
         policy: situation.policy,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::facts::TableName;
+use super::facts::{TableFacts, TableName};
 use super::{
     ColumnChange, DataCheck, Dependent, Job, Keeps, LateCheck, LeftTable, Need, Part, Played, RowWork, Rows, RowsMet,
     SessionStep, TableCopy, WantedWatch,
@@ -126,6 +126,8 @@ pub struct Draft {
     pub fresh: bool,
     /// It changes few rows, by its text or by the server's own estimate.
     pub few: bool,
+    /// An earlier statement has made a trigger on its table.
+    pub new_trigger: bool,
     /// Views, triggers, routines and events that fail after it.
     pub dependents: Vec<Dependent>,
     /// Why it destroys data although the policy keeps what is dropped.
@@ -166,6 +168,12 @@ pub struct Drafts {
 }
 
 impl Draft {
+    /// Whether its table has triggers when it runs. `today` is what the nodes say of the tables, perhaps under other names.
+    pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
+        let mut names = self.tables.iter().chain(self.weighs.iter().flatten());
+        self.new_trigger || names.any(|name| today.get(name).is_some_and(|facts| !facts.triggers.is_empty()))
+    }
+
     /// Whether the server would take it, as far as its text and the tables show.
     pub fn fits(&self) -> bool {
         self.problems.is_empty() && self.judgement.refused().is_none()

@@ -27,6 +27,7 @@ mod local;
 mod loss;
 mod named;
 mod new_column;
+mod new_triggers;
 mod origin;
 mod passes;
 mod played;

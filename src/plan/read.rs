@@ -10,6 +10,7 @@ use super::input::Input;
 use super::local::Local;
 use super::loss;
 use super::named::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
+use super::new_triggers::NewTriggers;
 use super::origin::Origins;
 use super::session_state::SessionState;
 use super::temporary::in_one_session;
@@ -96,6 +97,7 @@ pub(super) struct Reader<'c> {
     origins: Origins,
     history: RowHistory,
     procedures: Procedures,
+    triggers: NewTriggers,
     catalog: &'c mut Catalog,
 }
 
@@ -113,6 +115,7 @@ impl<'c> Reader<'c> {
             origins: Origins::default(),
             history: RowHistory::new(catalog.clone()),
             procedures: Procedures::default(),
+            triggers: NewTriggers::default(),
             catalog,
         }
     }
@@ -148,7 +151,8 @@ impl<'c> Reader<'c> {
             Part::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
             _ => {}
         }
-        self.drafts.push(Draft { written: users.map(ToOwned::to_owned), steps, ..draft });
+        let new_trigger = self.triggers.follow(draft.kind, &draft.names);
+        self.drafts.push(Draft { written: users.map(ToOwned::to_owned), steps, new_trigger, ..draft });
     }
 
     /// What a statement is to the plan, in the session that it meets.
@@ -292,6 +296,7 @@ impl<'c> Reader<'c> {
             reaches_others: reaches_others(tree),
             fresh,
             few: false,
+            new_trigger: false,
             dependents: Vec::new(),
             not_kept: None,
             part_of: self.part_of,

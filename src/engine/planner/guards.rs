@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::tables::KnownTables;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
-use crate::ddl::ast::Kind;
 use crate::ddl::{Guard, Reason, rejections};
 use crate::engine::uses::{digests, known};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
@@ -110,19 +109,12 @@ pub(super) async fn annotate(
 
 /// A guard cascades by DELETE and UPDATE. These need privileges, and run the child's triggers, which a foreign key does not.
 fn restrict_cascades(nodes: &[NodeObservation], seen: &KnownTables, drafts: &mut [Draft]) {
-    let mut with_triggers: BTreeSet<TableName> =
-        seen.sizes.iter().filter(|(_, facts)| !facts.triggers.is_empty()).map(|(name, _)| name.clone()).collect();
     for draft in drafts {
-        if draft.kind == Kind::CreateTrigger {
-            with_triggers.extend(draft.mentions.iter().cloned());
-        }
         let Some(child) = draft.tables.first() else { continue };
         let may = |privilege: &&str| {
             seen_nodes(nodes).all(|(_, facts)| facts.may_on(privilege, &Level::Table(child.clone())))
         };
-        // It may have had another name.
-        let mut names = draft.weighs.iter().flatten().chain([child]);
-        if names.any(|name| with_triggers.contains(name)) || !["DELETE", "UPDATE"].iter().all(may) {
+        if draft.has_triggers(&seen.sizes) || !["DELETE", "UPDATE"].iter().all(may) {
             for guard in &mut draft.rolling.guards {
                 if let Guard::Parent(parent) = guard {
                     parent.may_cascade = false;

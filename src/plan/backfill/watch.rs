@@ -42,9 +42,10 @@ enum Outcome {
 
 /// Gives the statements the watches that these drafts want, or refuses a statement before which writes would be lost.
 pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
-    for (number, wanted) in drafts.iter().flat_map(|draft| &draft.watches).enumerate() {
+    let all = drafts.iter().flat_map(|draft| draft.watches.iter().map(move |wanted| (draft, wanted)));
+    for (number, (draft, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        let outcome = wanted.outcome(number, within, situation);
+        let outcome = wanted.outcome(number, draft.new_trigger, within, situation);
         let Some(statement) = within.last_mut().filter(|last| last.method != Method::Refuse) else { continue };
         match outcome {
             Outcome::Watched(watch, reason) => {
@@ -63,14 +64,21 @@ pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement
 
 impl WantedWatch {
     /// `within` are the statements from the first to the last.
-    fn outcome(&self, number: usize, within: &[PlannedStatement], situation: &Situation<'_>) -> Outcome {
+    fn outcome(
+        &self,
+        number: usize,
+        new_trigger: bool,
+        within: &[PlannedStatement],
+        situation: &Situation<'_>,
+    ) -> Outcome {
         let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
         let long = within.iter().any(is_large);
         if let Some(why) = self.objection(within, situation) {
             return self.without_triggers(long, &why, situation);
         }
         // A replay would run the triggers of the table once more.
-        let has_triggers = situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
+        let has_triggers =
+            new_trigger || situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
         let prefers_fence = has_triggers && !long && self.purpose != Purpose::NotNull;
         let replay = self.replay.as_ref().filter(|_| !prefers_fence);
         let reason = match (&self.purpose, replay) {
