@@ -17,6 +17,8 @@ pub(super) enum Asked {
     Rows,
     /// The same, in a statement that any session could run. It names these tables.
     Bulk(Vec<Name>),
+    /// It calls a procedure, which may write rows.
+    Call,
     /// It takes back what the transaction has written.
     Rollback,
     /// It sets a savepoint.
@@ -80,6 +82,7 @@ pub(super) fn asked(text: &str, dialect: Dialect) -> Asked {
                 () => Asked::Other,
             }
         }
+        Kind::Call => Asked::Call,
         kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Asked::Rows, Asked::Bulk),
         _ => Asked::Other,
     }
@@ -231,7 +234,7 @@ mod tests {
             ("DELETE FROM t RETURNING a", Asked::Rows),
             ("UPDATE t SET a = @x", Asked::Rows),
             ("INSERT INTO t VALUES (1)", Asked::Rows),
-            ("CALL p()", Asked::Rows),
+            ("CALL p()", Asked::Call),
             ("UPDATE t SET a = CURRENT_USER()", Asked::Rows),
             ("UPDATE t SET a = @@identity", Asked::Rows),
             ("ROLLBACK", Asked::Rollback),

@@ -23,9 +23,6 @@ const AHEAD: usize = 1 << 20;
 /// the node would end one that waits for too long.
 const STILL_AT_IT: Duration = Duration::from_secs(5);
 
-/// ER_LOCK_DEADLOCK: clients on other nodes have changed the same rows, and their transactions won.
-const LOST: u16 = 1213;
-
 /// The commands of the protocol that matter here.
 mod command {
     pub(super) const QUIT: u8 = 0x01;
@@ -200,7 +197,7 @@ impl Client {
     /// What a statement that is about to run does to the session, as far as it matters later.
     fn follow(&mut self, text: &str, asked: &Asked) {
         match asked {
-            Asked::Rows | Asked::Bulk(_) => self.wrote = true,
+            Asked::Rows | Asked::Call | Asked::Bulk(_) => self.wrote = true,
             Asked::Rollback => self.wrote = false,
             Asked::Savepoint => self.savepoints.push(text.to_owned()),
             Asked::Lock => self.locks = Some(text.to_owned()),
@@ -234,6 +231,7 @@ impl Client {
                 asked,
                 Asked::Change(_)
                     | Asked::Bulk(_)
+                    | Asked::Call
                     | Asked::Lock
                     | Asked::Prepare { .. }
                     | Asked::Execute(_)
@@ -278,6 +276,16 @@ impl Client {
         if let Asked::Bulk(tables) = &asked {
             return self.bulk(part, tables, &command, number).await;
         }
+        let is_alone = self.locks.is_none() && part.is_exact() && self.lane.lock().await.autocommits();
+        if is_alone && asked == Asked::Call && replaced.is_none() {
+            let reply = self.change(part.text, true, number).await?;
+            self.wrote = true;
+            return Ok(reply);
+        }
+        if is_alone && self.executes_row_change(&asked).await? {
+            self.wrote = true;
+            return self.lane.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
+        }
         if asked == Asked::Lock {
             self.before_lock(part.text).await?;
         }
@@ -310,6 +318,22 @@ impl Client {
             }
             _ => self.lane.lock().await.command(&command, Kind::Results).await,
         }
+    }
+
+    /// Whether it is EXECUTE of a row change that a rollback takes back whole.
+    async fn executes_row_change(&mut self, asked: &Asked) -> io::Result<bool> {
+        let Asked::Execute(name) = asked else { return Ok(false) };
+        let Some(PreparedText { text, database }) = self.prepared.named(name) else { return Ok(false) };
+        let change = crate::queries::change(&text, self.dialect);
+        let Some(change) = change.filter(|_| SessionUse::of(&text, self.dialect).sets.is_empty()) else {
+            return Ok(false);
+        };
+        for (home, table) in &change.changed {
+            if self.is_temporary_table(home.as_deref().or(database.as_deref()), table).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
@@ -419,7 +443,7 @@ impl Client {
         self.wrote = true;
         let begun = self.lane.lock().await.is_in_transaction();
         let reply = self.lane.lock().await.command(command, Kind::Results).await?;
-        if reply.error.as_ref().is_none_or(|error| error.code != LOST) {
+        if !reply.has_lost() {
             return Ok(reply);
         }
         // The server has rolled the whole transaction back.

@@ -190,6 +190,13 @@ impl Reply {
         }
     }
 
+    /// Takes back what it says of the session.
+    pub(super) fn remove_status(&mut self, flag: u16) {
+        if let Some(place) = self.status_at.and_then(|at| self.bytes.get_mut(at..at + 2)) {
+            place.iter_mut().zip(flag.to_le_bytes()).for_each(|(byte, flag)| *byte &= !flag);
+        }
+    }
+
     /// Its packets, counted from `number` on, which is then that of the next one.
     pub(super) fn counted_from(mut self, number: &mut u8) -> Vec<u8> {
         let mut at = 0;

@@ -8,6 +8,7 @@ mod answer;
 mod asked;
 mod client;
 mod lane;
+mod retry;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

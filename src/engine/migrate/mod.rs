@@ -368,6 +368,9 @@ impl<'a> Migration<'a> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
+        if crate::ddl::parse(sql, change.dialect).kind == Kind::Call {
+            return self.call(change).await;
+        }
         let (database, settings, grants, values) = {
             let mut lane = change.lane.lock().await;
             // Nothing was written in it; it may have read.
@@ -404,6 +407,24 @@ impl<'a> Migration<'a> {
         lane.ask(&left.values.script).await.map_err(gone)?;
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
         Ok(lane.changed(left.changed, left.matched, id))
+    }
+
+    /// Runs a CALL in the client's session. One that only changes rows, and not too many, is tried again when it loses against
+    /// clients.
+    async fn call(&self, change: &Change) -> Result<Reply, ClientError> {
+        let mut lane = change.lane.lock().await;
+        let (database, settings) = session_of(&mut lane).await.map_err(gone)?;
+        let planned = self.planned(format!("{settings}{}", change.sql), database).await;
+        let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
+        let may_repeat = call.is_some_and(|call| {
+            call.method == Method::Rows
+                && call.kind == Kind::Call
+                && call.rows.as_ref().is_some_and(|rows| {
+                    !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
+                })
+        });
+        let reply = if may_repeat { lane.until_committed(&change.sql).await } else { lane.ask(&change.sql).await };
+        Ok(reply.map_err(gone)?)
     }
 
     async fn run(
