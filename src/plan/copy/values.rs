@@ -34,6 +34,13 @@ impl<'t> Values<'t> {
         self.copied().filter_map(|(old, _)| self.before.column_index(old.id)).collect()
     }
 
+    /// The places of the key's columns and of those with ON UPDATE. Empty where no column has that.
+    pub(crate) fn stamped_key(self) -> Vec<usize> {
+        let stamped = || self.before.columns.iter().filter(|column| column.on_update_now);
+        let key = self.key().map(|(_, column)| column).filter(|_| stamped().next().is_some());
+        key.chain(stamped()).filter_map(|column| self.before.column_index(column.id)).collect()
+    }
+
     /// The columns of the key that the tool copies along.
     fn key(self) -> impl Iterator<Item = (&'t KeyPart, &'t Column)> {
         let parts = self.before.clustered_key().into_iter().flat_map(|key| &key.parts);

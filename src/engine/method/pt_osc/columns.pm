@@ -1,4 +1,4 @@
-# A plugin for pt-online-schema-change: it copies the columns that the plan names.
+# A plugin for pt-online-schema-change: it copies the columns that the plan names, with the values that they hold.
 #
 # By itself the tool leaves out every column in whose definition it finds the word "generated", also in a comment, and a generated
 # column that becomes a plain one (3.2.1). It copies a column that is in `is_col` of the table and has a name in `renamed_cols`.
@@ -8,8 +8,8 @@ use strict;
 use warnings;
 
 sub new {
-    my ($class) = @_;
-    return bless {}, $class;
+    my ($class, %args) = @_;
+    return bless { cxn => $args{cxn}, quoter => $args{Quoter} }, $class;
 }
 
 sub init {
@@ -19,6 +19,24 @@ sub init {
     die "The table has other columns than the plan.\n" if !@copied || grep { !defined } @copied;
     $table->{is_col} = { map { $_ => 1 } @copied };
     %{ $args{renamed_cols} } = map { $_ => $_ } @copied;
+    $self->{table} = $args{orig_tbl};
+    return;
+}
+
+# After an UPDATE that changes nothing the row keeps its ON UPDATE stamp, but the trigger sees the present time in NEW (MariaDB
+# 10.11.19). So the tool's trigger is made to copy a row only if the table holds it as NEW shows it.
+sub before_create_triggers {
+    my ($self) = @_;
+    my $table   = $self->{table};
+    my @columns = @{ $table->{tbl_struct}{cols} }[ split /,/, $ENV{SCHEMA_STAMPED_KEY} ] or return;
+    my $same    = join ' AND ', map { "written.$_ <=> NEW.$_" } map { $self->{quoter}->quote($_) } @columns;
+    my $head    = "AFTER UPDATE ON $table->{name} FOR EACH ROW ";
+    $self->{cxn}->dbh->{Callbacks} = {
+        do => sub {
+            $_[1] =~ s/\Q$head\E(.*)/${head}IF EXISTS (SELECT 1 FROM $table->{name} written WHERE $same) THEN $1; END IF/s;
+            return;
+        },
+    };
     return;
 }
 

@@ -205,7 +205,7 @@ async fn run_tool(
     let mut arguments = copy.arguments(&names.new, load, &source.variables());
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
     let dsn = format!("D={},t={}", copy.database, copy.table);
-    let mut tool = Tool::start(&arguments, &dsn, &login, &source.values().places())
+    let mut tool = Tool::start(&arguments, &dsn, &login, source.values())
         .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
     drop(login);
     let name = cx.name(node);

@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 
 use crate::failure::sentence;
 use crate::host::each_line;
-use crate::plan::COPY_TOOL;
 use crate::plan::facts::{Seen, Unseen};
+use crate::plan::{COPY_TOOL, Values};
 
 /// How long the tool may take to say its version. Perl reads 13,000 lines first.
 const VERSION_WITHIN: Duration = Duration::from_secs(20);
@@ -65,23 +65,24 @@ pub(super) struct Tool {
 
 impl Tool {
     /// Starts it. `login` is an option file's text; it is in no file that has a name: the tool reads it from its own
-    /// standard input, which is a file that was never linked into any folder. `columns` are the places of those to copy.
+    /// standard input, which is a file that was never linked into any folder.
     pub(super) fn start(
         arguments: &[String],
         dsn: &str,
         login: &SecretString,
-        columns: &[usize],
+        values: Values<'_>,
     ) -> std::io::Result<Self> {
         let mut plugin = tempfile::Builder::new().suffix(".pm").tempfile()?;
         plugin.write_all(PLUGIN.as_bytes())?;
-        let columns: Vec<String> = columns.iter().map(ToString::to_string).collect();
+        let list = |places: Vec<usize>| places.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
         let mut file = tempfile::tempfile()?;
         file.write_all(login.expose_secret().as_bytes())?;
         let mut child = Command::new(COPY_TOOL)
             .args(arguments)
             .arg("--plugin")
             .arg(plugin.path())
-            .env("SCHEMA_COPIED_COLUMNS", columns.join(","))
+            .env("SCHEMA_COPIED_COLUMNS", list(values.places()))
+            .env("SCHEMA_STAMPED_KEY", list(values.stamped_key()))
             .arg(format!("F=/dev/stdin,{dsn}"))
             // With PTDEBUG the tool prints passwords, and MYSQL_PWD is one.
             .env_remove("PTDEBUG")
