@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::nodes::Nodes;
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::{ClusterError, Session, quote_text};
 
 /// What this process has done about the watches of its plan.
 #[derive(Default)]
@@ -46,7 +46,10 @@ impl Fence {
             };
             for name in wanted {
                 // The session of a process that was killed may hold it for another moment.
-                if session.query(&format!("SELECT GET_LOCK('{name}', 5)")).await?.scalar::<Option<i64>>()?
+                if session
+                    .query(&format!("SELECT GET_LOCK({}, 5)", quote_text(&name)))
+                    .await?
+                    .scalar::<Option<i64>>()?
                     != Some(Some(1))
                 {
                     let why = format!("another session holds the lock `{name}`");
@@ -62,7 +65,7 @@ impl Fence {
     pub(super) async fn lower(&mut self, name: &str) {
         for holder in &mut self.holders {
             if let Some(session) = holder.session.as_mut().filter(|_| holder.held.contains(name)) {
-                let _ = session.query(&format!("DO RELEASE_LOCK('{name}')")).await;
+                let _ = session.query(&format!("DO RELEASE_LOCK({})", quote_text(name))).await;
             }
             holder.held.remove(name);
         }

@@ -11,11 +11,10 @@ use crate::sql::quote_name;
 
 /// Gives all nodes the same columns after the statement of the pass.
 pub(in crate::engine) async fn everywhere(cx: &mut Context<'_>) -> Answer {
-    let Some((_, _, before)) = cx.text(0, Direction::Forward) else { return Answer::Done };
-    try_everywhere(cx, &before).await.unwrap_or_else(answer)
+    try_everywhere(cx).await.unwrap_or_else(answer)
 }
 
-async fn try_everywhere(cx: &mut Context<'_>, before: &str) -> Result<Answer, ClusterError> {
+async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
                            is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
     let Some(statement) = cx.statement(0) else { return Ok(Answer::Done) };
@@ -23,9 +22,9 @@ async fn try_everywhere(cx: &mut Context<'_>, before: &str) -> Result<Answer, Cl
         return Ok(Answer::Done);
     };
     let columns = cx.observer(0).await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
-    if columns.is_empty() {
+    let Some((_, _, before)) = &cx.text(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
         return Ok(Answer::Done);
-    }
+    };
     // While the table is empty, each node can make it anew by itself.
     if !has_rows {
         match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
