@@ -53,6 +53,8 @@ pub(super) struct Args {
 
 /// Where servers of this machine listen, by their packages.
 const LOCAL: [&str; 2] = ["/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock"];
+/// The option file that keeps a password which was typed.
+const TYPED_LOGIN: &str = "schema.cnf";
 /// How long a new account may take to be on every node.
 const ARRIVES: Duration = Duration::from_secs(10);
 
@@ -72,11 +74,27 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     settings.read_only = !args.create_accounts;
     let typed = ask(&mut settings, &args.connection)?;
     let read_only = global.read_only;
+    if !global.quiet {
+        output::note(&contacts(&settings, &args.balancers));
+    }
     block_on(async move {
         let connector = discovered(&mut settings).await?;
         let at = ConfigFile { file, known, typed };
         found(&args, &connector, settings, &at, read_only).await
     })
+}
+
+/// What is about to be contacted.
+fn contacts(settings: &Settings, balancers: &[Address]) -> String {
+    let named = settings.nodes.iter().map(|node| &node.address);
+    let nodes: Vec<String> = named.chain(&settings.discover_from).map(ToString::to_string).collect();
+    let more: String = balancers.iter().map(|address| format!(", and at {address}")).collect();
+    format!(
+        "Logging in as {} at {} and the other nodes of that cluster. Then looking for load balancers, without a login: at \
+         HAProxy's sockets on this machine, at ports 6032 and 8989 here and on the nodes{more}.",
+        settings.login.user,
+        nodes.join(", ")
+    )
 }
 
 /// Where the configuration is to stand, and what is there.
@@ -190,7 +208,9 @@ async fn found(
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
     let mut obstacles: Vec<Finding> = balancers.iter().filter_map(strangers).collect();
     draft.balancers = balancers.into_iter().map(drafted).collect();
+    let mut is_replaced = false;
     if let Some(before) = at.known.as_deref().and_then(Draft::read) {
+        is_replaced = created.is_some() && before.cluster.iter().any(|(_, value)| value == TYPED_LOGIN);
         if created.is_none() && !before.cluster.is_empty() {
             // The login for this call does not replace the configured one.
             draft.cluster.clone_from(&before.cluster);
@@ -198,6 +218,10 @@ async fn found(
         draft = draft.after(before);
     }
     output::print(&write(&draft, at, read_only)?)?;
+    let typed = folder.join(TYPED_LOGIN);
+    if is_replaced && std::fs::remove_file(&typed).is_ok() {
+        output::print(&format!("Removed {}, which nothing uses any more.", typed.display()))?;
+    }
     if created.is_none() {
         output::print(&statements(servers, &args.account_host))?;
     }
@@ -354,7 +378,12 @@ fn login(
 ) -> Result<Vec<(String, String)>, Failure> {
     let user = settings.login.user.clone();
     if let (true, PasswordSource::Known(password)) = (at.typed && !read_only, &settings.login.password) {
-        let file = accounts::write(folder, "schema.cnf", &user, password.expose_secret())?;
+        let file = accounts::write(folder, TYPED_LOGIN, &user, password.expose_secret())?;
+        output::print(&format!(
+            "The password of {user} is stored in {}, which only you may read. `schema init --create-accounts` replaces it \
+             with accounts of their own, and removes that file.",
+            folder.join(&file).display()
+        ))?;
         return Ok(vec![("defaults_file".to_owned(), file)]);
     }
     let mut keys = Vec::new();

@@ -11,8 +11,9 @@ use crate::config::{Node, Settings, Timeouts};
 /// of its own and gives all its rows, and the server ends neither a statement for its length nor a session that waits.
 /// Whatever the server's globals say: the limits that a site sets there are meant for its application.
 const PREPARE: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET NAMES utf8mb4; SET SESSION wsrep_sync_wait = 0, \
-    autocommit = 1, sql_select_limit = 18446744073709551615, max_statement_time = 0, wait_timeout = 28800, \
-    idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0";
+    autocommit = 1, completion_type = 'NO_CHAIN', sql_safe_updates = 0, sql_select_limit = 18446744073709551615, \
+    max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, \
+    idle_write_transaction_timeout = 0";
 
 /// The nodes of the cluster, and how to log in.
 #[derive(Clone, Debug)]

@@ -53,17 +53,18 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
         return Ok(nodes);
     }
     let mut nodes: Vec<Node> = Vec::new();
-    for (name, address) in members {
-        let address = match address.trim() {
+    for (name, said) in members {
+        let address = match said.trim() {
             "" | "AUTO" => None,
-            text => Address::parse(text, port_of(seed)).ok(),
+            text => reported(text, seed),
         };
         let Some(address) = address else {
             return Err(ClusterError::Usage(format!(
-                "Node {name} of the cluster does not report its address (it says AUTO). Set \
+                "Node {name} of the cluster does not report its address (it says `{said}`). Set \
                  wsrep_node_incoming_address there, or list the nodes with --nodes."
             )));
         };
+        let name = if name == said { address.to_string() } else { name };
         nodes.push(Node { name, address });
     }
     if nodes.is_empty() {
@@ -76,11 +77,16 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
     Ok(nodes)
 }
 
+/// The address that a member reports. Without `port` in its option file it says port 0, and is sought at the port of the seed.
+fn reported(text: &str, seed: &Address) -> Option<Address> {
+    Address::parse(text.strip_suffix(":0").unwrap_or(text), port_of(seed)).ok()
+}
+
 /// The nodes, with those named by address renamed to their name in the cluster. A node that reports no name, or
 /// another node's name, keeps its address.
 pub(crate) async fn with_own_names(connector: &Connector, nodes: Vec<Node>) -> Vec<Node> {
     let names = join_all(nodes.iter().map(async |node| {
-        if node.name != node.address.to_string() {
+        if Address::parse(&node.name, port_of(&node.address)).ok().as_ref() != Some(&node.address) {
             return None;
         }
         own_name(connector, node).await
@@ -170,4 +176,17 @@ async fn members(session: &mut Session) -> Result<Vec<(String, String)>, Cluster
         return Ok(named);
     }
     Ok(incoming.into_iter().map(|address| (address.clone(), address)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn port_zero_is_the_port_of_the_node_that_was_asked() {
+        let seed: Address = "10.0.0.11:3307".parse().unwrap();
+        for (said, meant) in [("10.0.0.12:0", "10.0.0.12:3307"), ("[::2]:0", "[::2]:3307"), ("db3:3310", "db3:3310")] {
+            assert_eq!(reported(said, &seed).unwrap().to_string(), meant);
+        }
+    }
 }

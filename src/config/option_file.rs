@@ -65,26 +65,30 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
     for line in text.split_inclusive('\n') {
         let at = |message: String| ConfigError::at(path, &text, offset, message);
         let bare = line.trim();
-        if let Some(directive) = bare.strip_prefix('!') {
-            let (word, argument) = directive.split_once(char::is_whitespace).unwrap_or((directive, ""));
-            let target = path.parent().unwrap_or(Path::new("")).join(argument.trim());
+        if bare.starts_with('!') || bare.starts_with("?includedir") {
+            let (word, argument) = bare.split_once(char::is_whitespace).unwrap_or((bare, ""));
+            let target = included(path, argument.trim());
             match word {
-                "include" => read_into(values, &target, depth + 1)?,
-                "includedir" => {
+                "!include" if !target.exists() => {}
+                "!include" => read_into(values, &target, depth + 1)?,
+                "?includedir" if fs::read_dir(&target).is_err() => {}
+                "!includedir" | "?includedir" => {
                     let entries = fs::read_dir(&target)
                         .map_err(|error| at(format!("{} cannot be read: {error}", target.display())))?;
                     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
                     files.retain(|file| file.extension().is_some_and(|ending| ending == "cnf"));
                     files.sort();
+                    // `?includedir` passes over the files that this user may not read.
+                    files.retain(|file| word == "!includedir" || fs::File::open(file).is_ok());
                     for file in files {
                         read_into(values, &file, depth + 1)?;
                     }
                 }
-                _ => return Err(at(format!("`!{word}` is neither !include nor !includedir"))),
+                _ => return Err(at(format!("`{word}` is neither !include nor !includedir"))),
             }
         } else if let Some(group) = bare.strip_prefix('[') {
             let (name, _) = group.split_once(']').ok_or_else(|| at("the closing ] is missing".to_owned()))?;
-            wanted = GROUPS.contains(&name.trim());
+            wanted = GROUPS.iter().any(|group| group.eq_ignore_ascii_case(name.trim()));
         } else if wanted && !bare.is_empty() && !bare.starts_with(['#', ';']) {
             let bare = without_comment(bare);
             let (name, value) = match bare.split_once('=') {
@@ -92,11 +96,40 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
                 None => (bare, None),
             };
             let name = name.trim().to_lowercase().replace('_', "-");
-            values.insert(name.strip_prefix("loose-").unwrap_or(&name).to_owned(), value);
+            set(values, name.strip_prefix("loose-").unwrap_or(&name), value);
         }
         offset += line.len();
     }
     Ok(())
+}
+
+/// MariaDB's clients look for a relative include in the working folder. What is not there is sought beside the file.
+fn included(file: &Path, name: &str) -> PathBuf {
+    let here = PathBuf::from(name);
+    if here.exists() { here } else { file.parent().unwrap_or(Path::new("")).join(name) }
+}
+
+/// Takes one option in. All spellings of a switch are one key, so that the last of them wins.
+fn set(values: &mut HashMap<String, Option<String>>, name: &str, value: Option<String>) {
+    let on = is_on(value.as_deref());
+    let (name, value) = match name.split_once('-') {
+        Some(("skip" | "disable", switch)) => (switch, Some(u8::from(!on).to_string())),
+        Some(("enable", switch)) => (switch, Some(u8::from(on).to_string())),
+        _ => (name, value),
+    };
+    let asks_for_tls = match name {
+        "ssl-ca" | "ssl-cert" | "ssl-key" => true,
+        "ssl-verify-server-cert" => is_on(value.as_deref()),
+        _ => false,
+    };
+    if asks_for_tls && values.get("ssl").is_some_and(|value| !is_on(value.as_deref())) {
+        values.remove("ssl");
+    }
+    values.insert(name.to_owned(), value);
+}
+
+fn is_on(value: Option<&str>) -> bool {
+    value.is_none_or(|value| !matches!(value.to_lowercase().as_str(), "0" | "off" | "false" | "no"))
 }
 
 /// Cuts a `#` comment off, outside of quotes.
@@ -170,21 +203,14 @@ fn interpret(
         .map(|text| Address::parse(&text, port))
         .transpose()
         .map_err(|error| ConfigError::in_file(path, error.to_string()))?;
-    let switch = |name: &str| match values.get(name) {
-        None => None,
-        Some(None) => Some(true),
-        Some(Some(value)) => Some(!matches!(value.to_lowercase().as_str(), "0" | "off" | "false" | "no")),
-    };
-    let off = switch("ssl") == Some(false) || switch("skip-ssl") == Some(true) || switch("disable-ssl") == Some(true);
-    let no_verify =
-        switch("skip-ssl-verify-server-cert") == Some(true) || switch("disable-ssl-verify-server-cert") == Some(true);
-    let tls = if off {
+    let switch = |name: &str| values.get(name).map(|value| is_on(value.as_deref()));
+    let tls = if switch("ssl") == Some(false) {
         Some(TlsMode::Disabled)
-    } else if switch("ssl-verify-server-cert") == Some(true) && !no_verify {
+    } else if switch("ssl-verify-server-cert") == Some(true) {
         Some(TlsMode::VerifyIdentity)
-    } else if ca.is_some() && !no_verify {
+    } else if ca.is_some() && switch("ssl-verify-server-cert").is_none() {
         Some(TlsMode::VerifyCa)
-    } else if switch("ssl") == Some(true) || cert.is_some() {
+    } else if switch("ssl") == Some(true) || cert.is_some() || ca.is_some() {
         Some(TlsMode::Required)
     } else {
         None
@@ -248,6 +274,10 @@ mod tests {
             ("ssl", Some(TlsMode::Required)),
             ("ssl_ca=ca.pem", Some(TlsMode::VerifyCa)),
             ("ssl-ca=ca.pem\nssl-verify-server-cert", Some(TlsMode::VerifyIdentity)),
+            ("skip-ssl\n[schema]\nssl\nssl-verify-server-cert", Some(TlsMode::VerifyIdentity)),
+            ("disable-ssl\nssl-ca=ca.pem", Some(TlsMode::VerifyCa)),
+            ("skip-ssl-verify-server-cert\nenable-ssl-verify-server-cert", Some(TlsMode::VerifyIdentity)),
+            ("ssl\nssl-verify-server-cert\nskip-ssl", Some(TlsMode::Disabled)),
             ("ssl-ca=ca.pem\nssl\nskip-ssl-verify-server-cert", Some(TlsMode::Required)),
         ] {
             assert_eq!(options(&format!("[client]\n{lines}\n")).unwrap().tls, expected, "{lines}");
@@ -270,6 +300,9 @@ mod tests {
         let read_back = read(&main, &Environment::default()).unwrap();
         assert_eq!(read_back.user.as_deref(), Some("b"));
         assert_eq!(read_back.password.unwrap().expose_secret(), "a");
+        let lenient = file("lenient.cnf", "!include none.cnf\n?includedir none\n?includedir d\n[Client]\npassword=c\n");
+        let read_back = read(&lenient, &Environment::default()).unwrap();
+        assert_eq!((read_back.user.as_deref(), read_back.password.unwrap().expose_secret()), (Some("b"), "c"));
         let own = file("loop.cnf", "!include loop.cnf\n");
         assert!(read(&own, &Environment::default()).unwrap_err().to_string().contains("include"));
     }

@@ -102,10 +102,18 @@ impl ServerProfile {
                 }
             }
             "sql_mode" => {
-                self.settings.dialect = Dialect::new(self.version).with_sql_mode(&value);
+                self.settings.dialect = self.settings.dialect.with_sql_mode(&value);
                 self.sql_mode = value;
                 self.sql_mode_known = true;
             }
+            "character_set_collations" => {
+                let pair = |pair: &str| {
+                    let (charset, collation) = pair.split_once('=')?;
+                    Some((charset.trim().to_ascii_lowercase(), collation.trim().to_ascii_lowercase()))
+                };
+                self.settings.charset_collations = value.split(',').filter_map(pair).collect();
+            }
+            "lower_case_table_names" => self.settings.dialect.folds_names = value != "0",
             "old_mode" => self.old_mode = value,
             "innodb_strict_mode" => self.innodb_strict_mode = on,
             "innodb_page_size" => self.page_size = value.parse().unwrap_or(self.page_size),

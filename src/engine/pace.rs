@@ -33,6 +33,8 @@ pub(super) fn rest(time: Duration) -> Duration {
 pub(super) struct Pace {
     size: u64,
     least: u64,
+    /// The most rows that the server takes in one write set, as far as that is known.
+    most: u64,
     /// Changes of the size since the fewest rows were last set.
     since: u32,
     times: Vec<Duration>,
@@ -42,12 +44,12 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) const fn new() -> Self {
-        Self { size: FIRST, least: LEAST, since: 0, times: Vec::new(), larger: None }
+        Self { size: FIRST, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
     }
 
     /// Rows of the next part.
-    pub(super) const fn size(&self) -> u64 {
-        self.size
+    pub(super) fn size(&self) -> u64 {
+        self.size.min(self.most)
     }
 
     /// A part took so long. How long to rest after it.
@@ -88,7 +90,12 @@ impl Pace {
 
     /// A part lost against clients, or waited for them: fewer rows meet fewer of them.
     pub(super) fn lost(&mut self) {
-        *self = Self { size: (self.size / 2).max(LEAST), ..Self::new() };
+        *self = Self { size: (self.size / 2).max(LEAST), most: self.most, ..Self::new() };
+    }
+
+    /// The server has refused a part for its size. No later one is as large.
+    pub(super) fn too_large(&mut self) {
+        self.most = (self.size() / 2).max(1);
     }
 }
 

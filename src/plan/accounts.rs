@@ -1,6 +1,8 @@
 //! The two database accounts that a site gives this program: one that only looks, and one that changes. `schema init`
 //! prints and runs what stands here, and `docs/privileges.md` is held against it.
 
+use sha1::{Digest, Sha1};
+
 use super::facts::{NodeFacts, NodeObservation};
 use crate::sql::{ServerVersion, quote_text};
 
@@ -105,9 +107,21 @@ pub(crate) fn create_user(account: &str, password: &str) -> String {
     format!("CREATE USER {account} IDENTIFIED BY {}", quote_text(password))
 }
 
+/// The same with the hash of `mysql_native_password`. Servers write a statement as it is into their binary log and their error log.
+pub(crate) fn create_user_by_hash(account: &str, password: &str) -> String {
+    let hash: String = Sha1::digest(Sha1::digest(password)).iter().map(|byte| format!("{byte:02X}")).collect();
+    format!("CREATE USER {account} IDENTIFIED BY PASSWORD '*{hash}'")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_hash_is_that_of_the_server() {
+        // SELECT PASSWORD('password')
+        assert!(create_user_by_hash("a", "password").ends_with("'*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19'"));
+    }
 
     /// The documentation shows word for word what `schema init` prints.
     #[test]

@@ -77,7 +77,8 @@ impl Drafter<'_> {
                     let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
                     for (at, part) in parts.iter().enumerate() {
                         let steps = run.steps.iter().filter(|_| at == 0);
-                        let database = run.database.as_deref();
+                        let database = run.database.as_deref().map(|name| statement.dialect.fold(name));
+                        let database = database.as_deref();
                         take(Input {
                             file: &text.name,
                             position: statement.position,

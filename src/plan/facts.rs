@@ -207,6 +207,16 @@ impl NodeFacts {
         self.globals.get(name).map(String::as_str)
     }
 
+    /// Whether a global is ON. One that the server does not have is not.
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        self.global(name).is_some_and(|value| !["OFF", "0", "NO"].contains(&value))
+    }
+
+    /// Whether `wsrep_mode` has this word.
+    pub(crate) fn has_mode(&self, mode: &str) -> bool {
+        self.global("wsrep_mode").is_some_and(|modes| modes.split(',').any(|one| one == mode))
+    }
+
     /// Whether the account has this privilege on `*.*`; `None` when its grants could not be read.
     pub fn may(&self, privilege: &str) -> Option<bool> {
         Some(grants::holds(self.privileges.as_ref().ok()?, privilege))

@@ -47,6 +47,7 @@ mod trace;
 mod types;
 mod unreplicated;
 mod votes;
+mod wsrep_mode;
 
 pub use alternative::alternatives;
 pub use backfill::WantedWatch;
@@ -94,3 +95,4 @@ pub use types::{
 };
 pub(crate) use unreplicated::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use votes::stays_primary;
+pub(crate) use wsrep_mode::against_wsrep_mode;

@@ -118,10 +118,11 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
     };
     let update = if let ast::Statement::Update(update) = &statement { Some(update) } else { None };
     let settles = update.is_some_and(|update| !reads_set(update, &seen.tables) && !has_volatile(update));
+    let fold = |(database, table): Name| (database.map(|name| dialect.fold(&name).into()), dialect.fold(&table).into());
     Some(Change {
         verb,
-        changed,
-        named: seen.tables,
+        changed: changed.into_iter().map(fold).collect(),
+        named: seen.tables.into_iter().map(fold).collect(),
         divisible,
         lists,
         fills,

@@ -1,8 +1,10 @@
 //! What the lexer has to know before it can read a text.
 
+use std::borrow::Cow;
+
 use super::ServerVersion;
 
-/// The settings of a server that change where tokens begin and end.
+/// The settings of a server that change how a text is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Dialect {
     /// Decides which executable comments (`/*!100600 .. */`) are run.
@@ -13,18 +15,25 @@ pub struct Dialect {
     pub no_backslash_escapes: bool,
     /// `sql_mode` holds ORACLE: stored programs are written in a PL/SQL-like way.
     pub oracle: bool,
+    /// `lower_case_table_names` is not 0: names of databases and tables are in lower case, however they are written.
+    pub folds_names: bool,
 }
 
 impl Dialect {
     /// The dialect of a server of this version under its default `sql_mode`.
     pub const fn new(version: ServerVersion) -> Self {
-        Self { version, ansi_quotes: false, no_backslash_escapes: false, oracle: false }
+        Self { version, ansi_quotes: false, no_backslash_escapes: false, oracle: false, folds_names: false }
+    }
+
+    /// The name of a database or a table as the server keeps it.
+    pub fn fold(self, name: &str) -> Cow<'_, str> {
+        if self.folds_names { name.to_lowercase().into() } else { name.into() }
     }
 
     /// The same version under another `sql_mode`, such as `ANSI_QUOTES,STRICT_TRANS_TABLES`. The combined modes
     /// (ANSI, ORACLE, MSSQL, ...) are resolved as the server does.
     pub fn with_sql_mode(self, sql_mode: &str) -> Self {
-        let mut dialect = Self::new(self.version);
+        let mut dialect = Self { folds_names: self.folds_names, ..Self::new(self.version) };
         for mode in sql_mode.split(',') {
             match mode.trim().to_ascii_uppercase().as_str() {
                 "ANSI_QUOTES" | "ANSI" | "DB2" | "MAXDB" | "MSSQL" | "POSTGRESQL" => dialect.ansi_quotes = true,

@@ -182,6 +182,8 @@ async fn begin(
 /// With these bytes `caching_sha2_password` asks for the password itself. Other plugins that do are refused by clients, unless
 /// they were configured otherwise.
 const GIVE_PASSWORD: &[u8] = &[0x01, 0x04];
+/// With these it says that it knows the password already. An OK follows, and the client says nothing in between.
+const KNOWN: &[u8] = &[0x01, 0x03];
 
 /// Passes on what a client and the node say until the node has accepted the client, or refused it. The node has heard so many
 /// packets more than the client has said. It is sent no password unless it has proven who it is.
@@ -203,6 +205,7 @@ pub(crate) async fn converse(
         match said.payload.first() {
             Some(0x00) => return Ok(Ok(true)),
             Some(0xFF) => return Ok(Ok(false)),
+            _ if said.payload == KNOWN => {}
             _ => {
                 let reply = client.message().await?;
                 node.send(&packets(reply.number.wrapping_add(ahead), &reply.payload)).await?;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 use self::master::Choice;
 use super::password::Password;
@@ -92,10 +92,22 @@ impl Server {
             _ if self.is("Maintenance") => Standing::Maintenance,
             _ if self.draining() => Standing::Draining,
             _ if !self.is("Running") => Standing::Down,
-            _ if self.is("Master") || self.is("Slave") => Standing::Serving,
+            // With galeramon's `disable_master_role_setting` a node has no role.
+            _ if self.is("Master") || self.is("Slave") || self.is("Synced") => Standing::Serving,
             _ => Standing::Down,
         }
     }
+}
+
+/// Every certificate of a PEM file.
+fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {
+    let mut found = Vec::new();
+    for item in parse_pem(pem) {
+        if let PemItem::Certificate(certificate) = item.map_err(|error| error.to_string())? {
+            found.push(certificate);
+        }
+    }
+    if found.is_empty() { Err("it holds no certificate".to_owned()) } else { Ok(found) }
 }
 
 /// What is asked of the REST API.
@@ -139,13 +151,14 @@ impl MaxScale {
                 )
             };
             let pem = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-            let ca = Certificate::from_pem(&pem).map_err(|error| unreadable(error.to_string()))?;
-            tls = tls.root_certs(RootCerts::new_with_certs(&[ca]));
+            tls = tls.root_certs(RootCerts::new_with_certs(&certificates(&pem).map_err(unreadable)?));
         }
         let config = ureq::Agent::config_builder()
             .timeout_global(Some(self.timeout))
             // The answer's own words say more than the status.
             .http_status_as_error(false)
+            // A proxy of the environment would see the administrator's password.
+            .proxy(None)
             .tls_config(tls.build())
             .build();
         Ok(config.into())

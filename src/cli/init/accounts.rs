@@ -10,11 +10,11 @@ use crate::cli::output::{self, Readers};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::login_in;
 use crate::failure::Failure;
-use crate::plan::accounts::{AccountKind, Servers, account, create_user};
+use crate::plan::accounts::{AccountKind, Servers, account, create_user_by_hash};
 use crate::plan::facts::{NodeObservation, seen_nodes};
 
-/// ER_CANNOT_USER: the account exists.
-const EXISTS: u16 = 1396;
+/// ER_OPTION_PREVENTS_STATEMENT.
+const PREVENTED: u16 = 1290;
 /// The server refuses somebody who may not create accounts or hand on privileges (1045 for a GRANT without GRANT OPTION).
 const FORBIDDEN: [u16; 4] = [1044, 1045, 1142, 1227];
 
@@ -42,8 +42,8 @@ impl Logins<'_> {
         let cluster = connector.cluster_name().await;
         let page = format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  "));
         consent.get_for(&page, &cluster, "Create them")?;
-        let mut serving = seen_nodes(seen).filter(|(_, facts)| facts.ready && facts.cluster_status == "Primary");
-        let Some((node, _)) = serving.next() else {
+        let serving = seen_nodes(seen).filter(|(_, facts)| facts.ready && facts.cluster_status == "Primary");
+        let Some((node, _)) = serving.min_by_key(|(_, facts)| facts.is_on("read_only")) else {
             return Err(
                 Failure::unobservable("No node takes statements, so no account was created.").next("schema status")
             );
@@ -70,28 +70,28 @@ impl Logins<'_> {
             Some(password) => password.clone(),
             None => password()?,
         };
-        match session.execute(&create_user(&account, password.expose_secret()), None).await {
-            Ok(_) => {
-                if kept.is_none()
-                    && let Err(failure) = write(self.folder, &name, duty.user(), password.expose_secret())
-                {
-                    // Its password is lost, so the account is unusable.
-                    let _ = session.execute(&format!("DROP USER {account}"), None).await;
-                    return Err(failure);
-                }
-                output::print(&format!("Created {account}; {} has its password.", path.display()))?;
+        // A CREATE USER that fails stands in the error logs of the other nodes.
+        let there = "SELECT 1 FROM mysql.user WHERE user = ? AND host = LOWER(?)";
+        let exists = !session.query_with(there, (duty.user(), self.host)).await.map_err(refused)?.is_empty();
+        if exists && kept.is_none() {
+            return Err(Failure::refused(format!(
+                "The account {account} exists already, and its password is not in {}. It stays as it is.",
+                path.display()
+            ))
+            .hint(format!(
+                "Write [client] with its user and password into that file, or drop it first: DROP USER {account}"
+            )));
+        }
+        if !exists {
+            session.execute(&create_user_by_hash(&account, password.expose_secret()), None).await.map_err(refused)?;
+            if kept.is_none()
+                && let Err(failure) = write(self.folder, &name, duty.user(), password.expose_secret())
+            {
+                // Its password is lost, so the account is unusable.
+                let _ = session.execute(&format!("DROP USER {account}"), None).await;
+                return Err(failure);
             }
-            Err(error) if error.code() == Some(EXISTS) && kept.is_some() => {}
-            Err(error) if error.code() == Some(EXISTS) => {
-                return Err(Failure::refused(format!(
-                    "The account {account} exists already, and its password is not in {}. It stays as it is.",
-                    path.display()
-                ))
-                .hint(format!(
-                    "Write [client] with its user and password into that file, or drop it first: DROP USER {account}"
-                )));
-            }
-            Err(error) => return Err(refused(error)),
+            output::print(&format!("Created {account}; {} has its password.", path.display()))?;
         }
         session.execute(&duty.grant(&account, servers), None).await.map_err(refused)?;
         Ok(name)
@@ -100,6 +100,13 @@ impl Logins<'_> {
 
 /// Says what an account needs that creates others.
 fn refused(error: ClusterError) -> Failure {
+    if error.code() == Some(PREVENTED) && error.to_string().contains("password-validation") {
+        return Failure::refused(
+            "A plugin validates passwords, so the server takes no hash of one. The password itself would stand in its logs.",
+        )
+        .hint("SET GLOBAL strict_password_validation = OFF on each node, create the accounts, and set it ON again.")
+        .next("schema init --create-accounts");
+    }
     if !error.code().is_some_and(|code| FORBIDDEN.contains(&code)) {
         return error.into();
     }

@@ -19,6 +19,7 @@ const GLOBALS: &[&str] = &[
     "binlog_row_image",
     "binlog_row_metadata",
     "character_set_client",
+    "character_set_collations",
     "character_set_connection",
     "character_set_database",
     "character_set_filesystem",
@@ -127,7 +128,8 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         connected: status.flag("wsrep_connected")?,
         ready: status.flag("wsrep_ready")?,
         desync: variables.flag("wsrep_desync")?,
-        desync_count: status.number("wsrep_desync_count")?,
+        // A node that was voted out does not show it.
+        desync_count: status.maybe("wsrep_desync_count").unwrap_or(0),
         last_committed: status.number::<i128>("wsrep_last_committed")?.try_into().unwrap_or(0),
         cached_downto: status.maybe::<u64>("wsrep_local_cached_downto").filter(|oldest| *oldest < u64::MAX),
         gcache_bytes: options.get("gcache.size").and_then(|size| bytes(size)),

@@ -23,14 +23,12 @@ pub struct Settings {
     /// The collations that character sets have by default where `character_set_collations` changes them, such as
     /// (`utf8mb4`, `utf8mb4_uca1400_ai_ci`).
     pub charset_collations: Vec<(String, String)>,
-    /// `lower_case_table_names` is not 0: names of tables are compared without case.
-    pub lower_case_table_names: bool,
 }
 
 impl Settings {
     /// The name of a database or a table as the server keeps it.
     pub fn fold<'n>(&self, name: &'n str) -> std::borrow::Cow<'n, str> {
-        if self.lower_case_table_names { name.to_lowercase().into() } else { name.into() }
+        self.dialect.fold(name)
     }
 
     /// The defaults of an unconfigured server of this version, on Linux.
@@ -57,7 +55,6 @@ impl Settings {
             row_format: "DYNAMIC".to_owned(),
             explicit_defaults_for_timestamp: version >= ServerVersion::new(10, 10, 0),
             charset_collations,
-            lower_case_table_names: false,
         }
     }
 }

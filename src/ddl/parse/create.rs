@@ -247,6 +247,7 @@ impl Cursor<'_> {
             && (self.punct_at(1, b'=') || self.peek(1).is_some_and(|next| next.kind == TokenKind::String));
         let unnamed = alter && (comment || self.is_any(&["DEFAULT", "COLLATE"]) || self.is_charset());
         let name: Option<Ident> = if unnamed { None } else { Some(self.ident()?) };
+        let name = name.map(|name| self.folded(name));
         let mut options = Vec::new();
         if self.eat_all(&["UPGRADE", "DATA", "DIRECTORY", "NAME"]) {
             return Some(DatabaseDef { name, or_replace: false, if_not_exists, options });

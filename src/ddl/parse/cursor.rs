@@ -172,13 +172,24 @@ impl<'a> Cursor<'a> {
         Some(Ident { value: self.value(token), span: token.span })
     }
 
-    /// `name` or `db.name`.
+    /// An identifier that names a database or a table, as the server keeps it.
+    pub(super) fn folded(&self, ident: Ident) -> Ident {
+        if self.dialect.folds_names { Ident { value: self.dialect.fold(&ident.value).into(), ..ident } } else { ident }
+    }
+
+    /// `name` or `db.name` of a table, a view or a sequence.
     pub(super) fn object_name(&mut self) -> Option<ObjectName> {
+        let ObjectName { database, name } = self.program_name()?;
+        Some(ObjectName { database, name: self.folded(name) })
+    }
+
+    /// The same of a trigger, a routine or an event. Their names keep their case.
+    pub(super) fn program_name(&mut self) -> Option<ObjectName> {
         // A leading dot stands for the default database.
         let dot = self.eat_punct(b'.');
         let first = self.ident()?;
         if !dot && self.eat_punct(b'.') {
-            return Some(ObjectName { database: Some(first), name: self.ident()? });
+            return Some(ObjectName { database: Some(self.folded(first)), name: self.ident()? });
         }
         Some(ObjectName { database: None, name: first })
     }

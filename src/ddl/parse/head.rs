@@ -352,7 +352,7 @@ impl Cursor<'_> {
     /// A trigger's name, and its table.
     fn trigger(&mut self) -> Read {
         self.if_not_exists();
-        let name = self.object_name();
+        let name = self.program_name();
         while !self.at_end() && !self.is("ON") {
             self.bump();
         }
@@ -370,7 +370,7 @@ impl Cursor<'_> {
                 self.bump();
                 Some(ObjectName { database: None, name: Ident { value: self.value(token), span: token.span } })
             }
-            _ => self.object_name(),
+            _ => self.program_name(),
         };
         (kind, name.into_iter().collect(), Body::Head)
     }

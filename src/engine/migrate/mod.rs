@@ -54,6 +54,7 @@ const EARLIER: u32 = 50;
 const SETTINGS: &[&str] = &[
     "alter_algorithm",
     "block_encryption_mode",
+    "character_set_collations",
     "check_constraint_checks",
     "default_storage_engine",
     "default_week_format",
@@ -117,7 +118,7 @@ pub(crate) async fn choose_node(connector: &Connector) -> Result<Node, Failure> 
             let now = provider(&mut session).await?;
             let serves = now.state == 4 && !now.desync && now.ready && now.primary;
             if serves {
-                session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT COUNT(*) FROM mysql.plugin").await?;
+                session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1").await?;
             }
             session.close().await;
             Ok(serves)

@@ -111,7 +111,6 @@ async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Du
 /// A text that cannot be planned (exit 2), or a cluster of which too little can be seen (exit 4). What is merely
 /// refused is in the plan and in the findings.
 pub async fn plan(connector: &Connector, settings: &Settings, request: &Request) -> Result<Planned, Failure> {
-    let database = request.database.as_deref();
     let mut cluster =
         ClusterState::look(connector, settings, if request.to_run { CATCH_UP } else { Duration::ZERO }).await?;
     let read_only = seen_nodes(&cluster.nodes).find(|(_, facts)| accounts::is_read_only(facts));
@@ -122,6 +121,8 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let server = reference(&cluster.nodes)?;
     let profile = profile(server);
     let node = connector.node(&cluster.order[0]).map_err(unseen)?;
+    let database = request.database.as_deref().map(|name| profile.settings.fold(name));
+    let database = database.as_deref();
     let mut texts = request.texts.clone();
     if settings.read_only {
         // It would write in scratch databases.
@@ -566,10 +567,6 @@ fn profile(server: &NodeFacts) -> ServerProfile {
     }
     profile.settings.charset = server.global("character_set_server").map(ToOwned::to_owned);
     profile.settings.collation = server.global("collation_server").map(ToOwned::to_owned);
-    profile.settings.lower_case_table_names = server.global("lower_case_table_names").is_some_and(|value| value != "0");
-    if let Some(sql_mode) = server.global("sql_mode") {
-        profile.settings.dialect = profile.settings.dialect.with_sql_mode(sql_mode);
-    }
     profile
 }
 

@@ -1,4 +1,5 @@
-//! Statements after which the nodes would hold different rows: by tables that Galera does not replicate, or by time zones.
+//! Statements that the nodes refuse by `wsrep_mode`, or after which they would hold different rows: by tables that Galera does not
+//! replicate, or by time zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,9 @@ use crate::ddl::model::{Column, Lookup, Table};
 use crate::engine::recorder::waits_for;
 use crate::engine::uses::known;
 use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
-use crate::plan::{Draft, Part, ROWS_UNCHECKED, SchemaSoFar, is_unreplicated, not_replicated, zones_differ};
+use crate::plan::{
+    Draft, Part, ROWS_UNCHECKED, SchemaSoFar, against_wsrep_mode, is_unreplicated, not_replicated, zones_differ,
+};
 use crate::queries::{Program, lower};
 use crate::verify::SYSTEM_DATABASES;
 
@@ -29,6 +32,13 @@ pub(super) async fn obstacles(
     let changes = drafts.iter().filter(|draft| draft.is_valid_change());
     found.extend(changes.filter_map(|draft| Some((draft.index, zones_differ(draft.zone_use.as_ref()?, nodes)?))));
     let Some((_, server)) = seen_nodes(nodes).next() else { return Ok(found) };
+    if server.global("wsrep_mode").is_some_and(|modes| !modes.is_empty()) {
+        let mut schema = SchemaSoFar::new(&seen.before, &[]);
+        for draft in drafts {
+            found.extend(against_wsrep_mode(draft, &schema, server).map(|why| (draft.index, why)));
+            schema.follow(draft);
+        }
+    }
     let own_rows = seen.sizes.values().any(|facts| facts.engine.as_deref().is_some_and(is_unreplicated));
     if !own_rows && !drafts.iter().any(|draft| draft.part == Part::Rows || draft.filled) {
         return Ok(found);

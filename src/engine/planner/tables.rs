@@ -52,9 +52,7 @@ pub(super) async fn look(
         findings: Vec::new(),
         programs: None,
     };
-    let fold = |name: &str| profile.settings.fold(name).into_owned();
-    let as_known = |name: &TableName| TableName::new(fold(&name.database), fold(&name.table));
-    let names: Vec<TableName> = named.tables.iter().map(as_known).collect();
+    let names: Vec<TableName> = named.tables.iter().cloned().collect();
     let dropped: Vec<String> = named.dropped.iter().cloned().collect();
     if names.is_empty() && dropped.is_empty() {
         seen.programs = programs::read(connector, named, profile).await;
@@ -112,15 +110,6 @@ pub(super) async fn look(
         }
     }
     know_implicit_keys(connector, &snapshots.shown[0].0, named, &mut seen).await;
-    // Statements may write a name in another way than the server keeps it.
-    for (written, known) in named.tables.iter().zip(&names).filter(|(written, known)| written != known) {
-        if let Some(facts) = seen.sizes.get(known).cloned() {
-            seen.sizes.insert(written.clone(), facts);
-        }
-        if let Some(definition) = seen.definitions.get(known).cloned() {
-            seen.definitions.insert(written.clone(), definition);
-        }
-    }
     seen.findings = agreement(&snapshots);
     seen.before = seen.catalog.clone();
     seen

@@ -37,6 +37,17 @@ fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
         if facts.lock_holders.is_err() {
             signs(input, name, facts, notes);
+            // In this mode a backup stage does not desync the node, and that was its only sign.
+            if facts.has_mode("BF_ABORT_MARIABACKUP") {
+                notes.unseen(
+                    name,
+                    format!(
+                        "A backup on node {name} would not show, because wsrep_mode has BF_ABORT_MARIABACKUP. DDL would \
+                         wait for it, and with it all writes."
+                    ),
+                    "INSTALL SONAME 'metadata_lock_info' on each node shows backups.",
+                );
+            }
         }
     }
     half_seen(asked(), notes);

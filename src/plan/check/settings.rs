@@ -18,6 +18,7 @@ const EQUAL: &[&str] = &[
     "binlog_format",
     "binlog_row_image",
     "binlog_row_metadata",
+    "character_set_collations",
     "character_set_server",
     "collation_server",
     "default_storage_engine",

@@ -36,6 +36,8 @@ use traces::{Names, Traces, traces};
 const LOOK: Duration = Duration::from_millis(100);
 /// The tool waits for a quieter moment when more threads run than this, or twice as many as at its start.
 const BUSY_THREADS: u64 = 25;
+/// The most rows of a chunk where the server limits write sets: the default of the tool.
+const LIMITED_CHUNK: u64 = 1_000;
 /// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
@@ -204,6 +206,11 @@ async fn run_tool(
     let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
     let mut arguments = copy.arguments(&names.new, load, &source.variables());
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
+    let most = cx.observer(node).await?.query("SELECT @@GLOBAL.wsrep_max_ws_rows").await?.scalar::<u64>()?;
+    if let Some(most) = most.filter(|most| *most > 0) {
+        // A size of its own ends the tool's search for one. The estimate of a chunk's rows may be half of the truth.
+        arguments.push(format!("--chunk-size={}", (most / 2).clamp(1, LIMITED_CHUNK)));
+    }
     let dsn = format!("D={},t={}", copy.database, copy.table);
     let mut tool = Tool::start(&arguments, &dsn, &login, source.values())
         .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;

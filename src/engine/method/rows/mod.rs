@@ -38,9 +38,14 @@ const TRIES_WHOLE: u32 = 2;
 /// So many rows are one transaction where the plan does not say it.
 const FEW: u64 = ONE_TRANSACTION / 10;
 
-/// Certification let a client's transaction win, or a lock was not had in time (1213, 1205).
+/// A client's transaction has won, by certification or under `innodb_snapshot_isolation`, or a lock was not had in time.
 fn lost(error: &ClusterError) -> bool {
-    matches!(error.code(), Some(1205 | 1213))
+    matches!(error.code(), Some(1020 | 1205 | 1213))
+}
+
+/// The transaction has written more rows than `wsrep_max_ws_rows` allows. Triggers count, so only the server knows how many fit.
+fn is_too_large(error: &ClusterError) -> bool {
+    error.server_message().is_some_and(|message| message.contains("wsrep_max_ws_rows"))
 }
 
 /// How many rows were changed, and how many were found.
@@ -121,6 +126,11 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
                     open.session.close().await;
                     attempt += 1;
                     sleep(Duration::from_millis(20) * attempt).await;
+                    continue;
+                }
+                Err(error) if is_too_large(&error) && divisible.is_some() && attempt < TRIES_WHOLE => {
+                    open.session.close().await;
+                    attempt = TRIES_WHOLE;
                     continue;
                 }
                 done => done,

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::marks::{Mark, Marks};
 use super::throttle::wait_for_room;
-use super::{Count, TRIES, begin, commit, lock, locking, looks_back, lost, report_started};
+use super::{Count, TRIES, begin, commit, is_too_large, lock, locking, looks_back, lost, report_started};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::context::Context;
 use crate::engine::migration_session::MigrationSession;
@@ -114,6 +114,11 @@ pub(super) async fn run(
                 open.session.query("ROLLBACK").await?;
                 pace.lost();
                 sleep(Duration::from_millis(10) * attempt).await;
+                continue;
+            }
+            Err(error) if is_too_large(&error) && pace.size() > 1 => {
+                open.session.query("ROLLBACK").await?;
+                pace.too_large();
                 continue;
             }
             Err(error) => {

@@ -45,6 +45,7 @@ pub(super) async fn run(
         server_only(open.session.query("ROLLBACK").await)?;
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
+            Err(error) if super::is_too_large(&error) && pace.size() > 1 => pace.too_large(),
             _ => upto = Some(end),
         }
     }

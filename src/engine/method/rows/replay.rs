@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::parts::keys;
 use super::throttle::wait_for_room;
-use super::{TRIES, begin, commit, lost};
+use super::{TRIES, begin, commit, is_too_large, lost};
 use crate::cluster::ClusterError;
 use crate::engine::context::Context;
 use crate::engine::migration_session::{MigrationSession, NOT_KEPT};
@@ -37,7 +37,7 @@ pub(in crate::engine) async fn written(cx: &mut Context<'_>, watch: &Watch) -> R
         match batch(&mut open, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, attempt) = (done + taken, 0),
-            Err(error) if lost(&error) && attempt < TRIES => {
+            Err(error) if (lost(&error) || is_too_large(&error)) && attempt < TRIES => {
                 open.session.query("ROLLBACK").await?;
                 attempt += 1;
                 sleep(Duration::from_millis(10) * attempt).await;

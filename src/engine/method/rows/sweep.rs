@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::parts::{last_key, part_end};
 use super::throttle::wait_for_room;
-use super::{FEW as FEW_ROWS, TRIES, lost};
+use super::{FEW as FEW_ROWS, TRIES, is_too_large, lost};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::context::Context;
 use crate::engine::migration_session::MigrationSession;
@@ -42,7 +42,12 @@ pub(in crate::engine) async fn until_few(
     for _ in 0..ROUNDS {
         let round = match parts {
             Some(parts) => over_all(cx, &mut session, &again.sql, parts).await?,
-            None => tried(&mut session, &again.sql).await?,
+            None => match (tried(&mut session, &again.sql).await, &again.parts) {
+                (Err(error), Some(parts)) if is_too_large(&error) => {
+                    over_all(cx, &mut session, &again.sql, parts).await?
+                }
+                (changed, _) => changed?,
+            },
         };
         changed += round;
         // Where a trigger changes each row again there is no end.
@@ -76,6 +81,11 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
                     attempt += 1;
                     size = (size / 2).max(ASKED[1]);
                     sleep(Duration::from_millis(10) * attempt).await;
+                    continue;
+                }
+                Err(error) if is_too_large(&error) && size > 1 => {
+                    session.query("ROLLBACK").await?;
+                    size /= 2;
                     continue;
                 }
                 Err(error) => return Err(error),
