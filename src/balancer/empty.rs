@@ -21,6 +21,11 @@ pub trait Clients: Send {
     /// many. One whose state cannot be seen is not closed.
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize>;
 
+    /// Closes those that are in no long transaction and no long statement. Returns how many.
+    fn close_busy<'a>(&'a mut self, _clients: &'a [Client]) -> Pending<'a, usize> {
+        Box::pin(async { Ok(0) })
+    }
+
     /// Closes these connections, whatever they do. Returns how many.
     fn close_all<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize>;
 }
@@ -87,11 +92,13 @@ impl Fleet {
             let now = started.elapsed();
             emptied.repaired.extend(watch.repaired.iter().cloned());
             shut &= watch.holds;
+            let next = proof.look(now, &watch, &there);
+            let there = proof.waited_for(&there);
             let counts = (watch.sessions, there.len());
             if reported.replace(counts) != Some(counts) {
                 progress(Progress { sessions: watch.sessions, clients: there.len() });
             }
-            match proof.look(now, &watch, &there) {
+            match next {
                 Next::Empty => {
                     // No session is left to cut; from here on, block even those that a drain lets through.
                     if !std::mem::replace(&mut shut, true) && self.shut(saved).await? {
@@ -103,6 +110,7 @@ impl Fleet {
                 }
                 Next::Look(pause) => tokio::time::sleep(pause).await,
                 Next::CloseIdle(idle) => emptied.closed_idle += clients.close_idle(&idle).await?,
+                Next::CloseBusy(busy) => emptied.closed_busy += clients.close_busy(&busy).await?,
                 Next::CloseAll(all) => emptied.closed_busy += clients.close_all(&all).await?,
                 // Without the process list it is unknown whether they have a connection.
                 Next::EndLeftovers if clients.listed() => self.end_sessions(saved).await?,
@@ -141,7 +149,8 @@ fn stayed(
         None => "Let the application return its connections, or raise [policy] drain_timeout.",
         Some(_) if then == AfterDrainTimeout::Stop => {
             "Let the application return its connections within that time (`maxLifetime`, `pool_recycle`), raise [policy] \
-             drain_timeout, or set after_drain_timeout to close-idle (closes those that idle outside a transaction) or close-all."
+             drain_timeout, set move_pools = true (closes each between two transactions), or set after_drain_timeout to \
+             close-idle or close-all."
         }
         Some(_) => {
             "Let the application return its connections within that time (`maxLifetime`, `pool_recycle`), raise [policy] \
@@ -149,7 +158,7 @@ fn stayed(
         }
     });
     if watch.sessions == Some(0) && there.is_some_and(|there| !there.is_empty()) {
-        error = error.hint("The balancers count no session of theirs, so these connections bypass the load balancers.");
+        error = error.hint("The balancers count no session of theirs, so these connections bypass the load balancers. [policy] ignore_users names users who may stay.");
     }
     if came > 0 {
         error = error.hint(format!("{came} new session(s) came to it although it was drained. {PAST_THE_DRAIN}"));

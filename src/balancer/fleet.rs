@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, Error, Kept, Pending, SavedState, Trouble, View, Watch};
+use super::{Balancer, Error, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
@@ -228,6 +228,23 @@ impl Fleet {
             views.push((balancer.label().to_owned(), patiently(|| balancer.observe()).await));
         }
         views
+    }
+
+    /// Where the clients of all balancers are. Nothing is known where there is no balancer.
+    ///
+    /// # Errors
+    /// When a balancer cannot be seen.
+    pub async fn traffic(&self) -> Result<Traffic, Error> {
+        let mut each = Vec::new();
+        for balancer in &self.balancers {
+            each.push(balancer.traffic().await?.unwrap_or_default());
+        }
+        Ok(each.into_iter().reduce(Traffic::and).unwrap_or_default())
+    }
+
+    /// The same in the middle of a run: a balancer that is being restarted is asked again for a while.
+    pub(crate) async fn traffic_patiently(&self) -> Result<Traffic, Error> {
+        patiently(|| Box::pin(self.traffic())).await
     }
 
     /// The queries that each balancer has seen and that hold one of these names, with its label.

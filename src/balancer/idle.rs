@@ -31,6 +31,12 @@ const LEFTOVERS: Duration = Duration::from_secs(2);
 /// With `close-all`, how long those in the middle of something get once the idle ones are being closed.
 const LAST_CALL: Duration = Duration::from_secs(3);
 
+/// With `move_pools`, a pause of this length counts as one between two transactions. Clients on two nodes cost more than a
+/// transaction that is cut now and then.
+const BETWEEN: Duration = Duration::from_millis(5);
+/// With `move_pools`, how long a client is given to make such a pause.
+const MOVE: Duration = Duration::from_secs(1);
+
 /// A client's connection, as the node's process list shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Client {
@@ -46,6 +52,8 @@ pub struct Client {
     pub query_id: u64,
     /// How long it has been in this state.
     pub since: Duration,
+    /// Its account can write nothing, or the policy ignores it. It is a client only if it came through a balancer.
+    pub bystander: bool,
 }
 
 /// How long to wait, and what then.
@@ -55,13 +63,20 @@ pub struct Rules {
     pub timeout: Duration,
     /// A connection that has been idle for so long is not in use.
     pub unused: Option<Duration>,
-    /// What happens with those that did not.
+    /// Connections that are in use are closed too, between two transactions.
+    pub moves_pools: bool,
+    /// What happens with those that did not leave.
     pub then: AfterDrainTimeout,
 }
 
 impl From<&Policy> for Rules {
     fn from(policy: &Policy) -> Self {
-        Self { timeout: policy.drain_timeout, unused: policy.close_unused, then: policy.after_drain_timeout }
+        Self {
+            timeout: policy.drain_timeout,
+            unused: policy.close_unused,
+            moves_pools: policy.move_pools,
+            then: policy.after_drain_timeout,
+        }
     }
 }
 
@@ -74,6 +89,8 @@ pub enum Next {
     Look(Duration),
     /// Close those of these connections that idle outside a transaction and have run nothing since, then look again.
     CloseIdle(Vec<Client>),
+    /// Close those of these connections that go from one short transaction to the next, then look again.
+    CloseBusy(Vec<Client>),
     /// Close these connections, whatever they do, then look again.
     CloseAll(Vec<Client>),
     /// Let the balancers end the sessions that they still count: none of them has a connection on the node any more.
@@ -95,16 +112,21 @@ pub struct Proof {
     round: Option<Duration>,
     /// How many looks in a row have shown sessions at the balancers and no client on the node.
     left: u32,
+    /// At some look the balancers counted no more sessions than there were clients: no bystander is among theirs.
+    bystanders_are_direct: bool,
 }
 
 impl Proof {
     /// The beginning: nothing has been seen.
     pub fn new(rules: Rules) -> Self {
-        Self { rules, empty: 0, begun: None, came: 0, round: None, left: 0 }
+        Self { rules, empty: 0, begun: None, came: 0, round: None, left: 0, bystanders_are_direct: false }
     }
 
     /// Takes in one look at both ends, `now` after the drain was set.
     pub fn look(&mut self, now: Duration, balancers: &Watch, clients: &[Client]) -> Next {
+        let real = clients.iter().filter(|client| !client.bystander).count() as u64;
+        self.bystanders_are_direct |= balancers.holds && balancers.sessions.unwrap_or(0) <= real;
+        let clients: &[Client] = &self.waited_for(clients);
         let came = balancers.begun.zip(self.begun).map_or(0, |(now, before)| now.saturating_sub(before));
         self.begun = balancers.begun.or(self.begun);
         self.came += came;
@@ -150,6 +172,11 @@ impl Proof {
         }
     }
 
+    /// Those of the connections that must leave.
+    pub(super) fn waited_for(&self, all: &[Client]) -> Vec<Client> {
+        all.iter().filter(|client| !(client.bystander && self.bystanders_are_direct)).cloned().collect()
+    }
+
     /// The node was closed further after the proof: one more look must show nothing.
     pub fn confirm(&mut self) {
         self.empty = LOOKS - 1;
@@ -163,6 +190,13 @@ impl Proof {
     fn close_unused(&mut self, now: Duration, clients: &[Client]) -> Next {
         if self.round.is_some() && self.left >= LOOKS && self.begin_round(now) {
             return Next::EndLeftovers;
+        }
+        if self.rules.moves_pools {
+            return match idle_for(BETWEEN, clients) {
+                _ if now >= MOVE && !clients.is_empty() && self.begin_round(now) => Next::CloseBusy(clients.to_vec()),
+                idle if !idle.is_empty() && self.begin_round(now) => Next::CloseIdle(idle),
+                _ => Next::Look(EVERY_CLOSING),
+            };
         }
         let Some(pause) = self.rules.unused else { return Next::Look(EVERY) };
         let unused = idle_for(pause, clients);
@@ -207,7 +241,7 @@ mod tests {
 
     fn client(id: u64, command: &str, since: u64) -> Client {
         let (user, host) = ("app".into(), "10.0.0.9:4711".into());
-        Client { id, user, host, command: command.into(), query_id: id, since: at(since) }
+        Client { id, user, host, command: command.into(), query_id: id, since: at(since), bystander: false }
     }
 
     fn at(millis: u64) -> Duration {
@@ -215,7 +249,7 @@ mod tests {
     }
 
     fn proof(then: AfterDrainTimeout) -> Proof {
-        Proof::new(Rules { timeout: at(6000), unused: None, then })
+        Proof::new(Rules { timeout: at(6000), unused: None, moves_pools: false, then })
     }
 
     fn quiet() -> Watch {
@@ -312,7 +346,8 @@ mod tests {
 
     #[test]
     fn what_is_not_in_use_is_closed_at_once() {
-        let mut proof = Proof::new(Rules { timeout: at(6000), unused: Some(at(3000)), then: AfterDrainTimeout::Stop });
+        let mut proof = proof(AfterDrainTimeout::Stop);
+        proof.rules.unused = Some(at(3000));
         let (pooled, used, busy) = (client(1, "Sleep", 3000), client(2, "Sleep", 2999), client(3, "Query", 9000));
         let next = proof.look(at(0), &quiet(), &[pooled.clone(), used.clone(), busy.clone()]);
         assert_eq!(next, Next::CloseIdle(vec![pooled]));
@@ -323,6 +358,29 @@ mod tests {
             assert_eq!(proof.look(at(400), &counted, &[]), expected);
         }
         assert_eq!(proof.look(at(6000), &quiet(), &[used]), Next::Stayed);
+    }
+
+    #[test]
+    fn pools_are_moved_between_transactions_and_after_a_second_without_a_pause() {
+        let mut proof = proof(AfterDrainTimeout::Stop);
+        proof.rules.moves_pools = true;
+        let (pauses, never) = (client(1, "Sleep", 5), client(2, "Query", 1));
+        assert_eq!(proof.look(at(0), &quiet(), &[pauses.clone(), never.clone()]), Next::CloseIdle(vec![pauses]));
+        assert_eq!(proof.look(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.look(at(1000), &quiet(), std::slice::from_ref(&never)), Next::CloseBusy(vec![never]));
+    }
+
+    #[test]
+    fn a_bystander_is_waited_for_only_while_a_balancer_may_count_it() {
+        let reader = [Client { bystander: true, ..client(1, "Query", 1) }];
+        let mut proof = proof(AfterDrainTimeout::Stop);
+        proof.round = Some(at(0));
+        for _ in 0..LOOKS {
+            assert_eq!(proof.look(at(500), &Watch { sessions: Some(1), ..quiet() }, &reader), Next::Look(EVERY));
+        }
+        for expected in [Next::Look(EVERY_EMPTY), Next::Look(EVERY_EMPTY), Next::Empty] {
+            assert_eq!(proof.look(at(500), &quiet(), &reader), expected);
+        }
     }
 
     #[test]

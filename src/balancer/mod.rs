@@ -30,8 +30,9 @@ pub use empty::{Clients, Emptied, Progress};
 pub use error::{Error, Trouble};
 pub use find::find;
 pub use fleet::{Fleet, FleetSaved, Permit};
+pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
-pub use view::{NodeView, Place, Standing, View};
+pub use view::{NodeView, Place, Standing, Traffic, View};
 
 /// Every address of every node, `IP:PORT`.
 type Addresses = BTreeMap<String, Vec<String>>;
@@ -71,6 +72,11 @@ pub trait Balancer: Send + Sync {
 
     /// What it says now. Changes nothing.
     fn observe(&self) -> Pending<'_, View>;
+
+    /// Where its clients are; `None` when it cannot tell. Changes nothing.
+    fn traffic(&self) -> Pending<'_, Option<Traffic>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.
     fn queries<'a>(&'a self, _names: &'a [String]) -> Pending<'a, Option<Kept>> {

@@ -1,6 +1,51 @@
 //! What a balancer says about the nodes behind it, in words that all kinds of balancers share.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+
+use crate::plan::Failover;
+
+/// Where the clients of a balancer are, or those of all balancers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// By node: the connections that it holds there, idle ones included. `None` where it cannot count.
+    pub connections: Option<BTreeMap<String, u64>>,
+    /// How it chooses the writer, where it sends writes to one node.
+    pub failover: Option<Failover>,
+    /// It ends its connections with a drained node itself, whatever its clients do.
+    pub moves_sessions: bool,
+}
+
+impl Traffic {
+    /// That of two balancers together.
+    #[must_use]
+    pub(super) fn and(self, other: Self) -> Self {
+        let connections = self.connections.zip(other.connections).map(|(mut sum, more)| {
+            more.into_iter().for_each(|(node, count)| *sum.entry(node).or_default() += count);
+            sum
+        });
+        let failover = match (self.failover, other.failover) {
+            (Some(mut one), Some(other)) => {
+                for (node, sessions) in &mut one.ranking {
+                    *sessions +=
+                        other.ranking.iter().filter(|(name, _)| name == node).map(|(_, more)| more).sum::<u64>();
+                }
+                Some(one)
+            }
+            (one, other) => one.or(other),
+        };
+        Self { connections, failover, moves_sessions: self.moves_sessions || other.moves_sessions }
+    }
+
+    /// Whether a standby has clients that belong with the writer. They come back to it when the standby is drained.
+    pub(crate) fn stands_in(&self, standby: &str, writer: &str) -> bool {
+        self.failover.as_ref().is_some_and(|Failover { active, ranking }| {
+            ranking.first().is_some_and(|(first, _)| first == writer)
+                && (active == standby || ranking.iter().any(|(node, sessions)| node == standby && *sessions > 0))
+        })
+    }
+}
 
 /// Everything that one balancer says at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -17,6 +17,7 @@ use crate::balancer::{self, Recognised};
 use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names};
 use crate::config::{Address, ConnectionArgs, Draft, DraftBalancer, Login, PasswordSource, Settings, is_untouched};
 use crate::engine::planner::readiness;
+use crate::engine::pools;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::accounts::{AccountKind, Servers, account, create_user};
 use crate::plan::check::{Finding, Verdict};
@@ -188,9 +189,10 @@ async fn found(
     at: &ConfigFile,
     read_only: bool,
 ) -> Result<ExitCode, Failure> {
-    let ((balancers, notes), seen) = tokio::join!(
+    let ((balancers, notes), seen, pooled) = tokio::join!(
         balancer::find(connector.nodes(), &args.balancers),
-        crate::cluster::facts::observe_all(connector, Duration::from_millis(100))
+        crate::cluster::facts::observe_all(connector, Duration::from_millis(100)),
+        pools::on_any_node(connector, &settings.policy)
     );
     whole(args, &seen, at)?;
     let servers = servers(&seen);
@@ -206,6 +208,15 @@ async fn found(
     let mut draft = Draft { nodes: connector.nodes().to_vec(), cluster, ..Draft::default() };
     draft.cluster.extend(encryption(&args.connection)?);
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
+    // ProxySQL and MaxScale move their connections themselves.
+    if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| one.kind == "haproxy")) {
+        output::print(&format!(
+            "Found connections that are in use and stay: {}. They would not leave a node that is drained, so \
+             move_pools = true is proposed.",
+            printable(&pooled)
+        ))?;
+        draft.move_pools = true;
+    }
     let mut obstacles: Vec<Finding> = balancers.iter().filter_map(strangers).collect();
     draft.balancers = balancers.into_iter().map(drafted).collect();
     let mut is_replaced = false;

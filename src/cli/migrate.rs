@@ -14,9 +14,11 @@ use super::planning::{KeepArg, MethodArg};
 use super::run_view::{RunFormat, RunView};
 use super::{Global, child, output};
 use crate::cluster::Connector;
+use crate::cluster::facts::glance_all;
 use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Request};
 use crate::engine::migrate::{Migration, Terms, choose_node, unreplicated_names};
+use crate::engine::planner::find_writer;
 use crate::engine::{Signals, announce, may_begin};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
@@ -142,7 +144,8 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
 
 /// Opens the endpoint, and starts the command.
 async fn start(args: &Args, connector: &Connector, settings: &Settings) -> Result<(Endpoint, Option<Child>), Failure> {
-    let node = choose_node(connector).await?;
+    let writer = find_writer(connector, settings, &glance_all(connector).await).await;
+    let node = choose_node(connector, writer.as_ref().map(|writer| writer.node.as_str())).await?;
     let unreplicated = unreplicated_names(connector, &node, None).await?;
     let endpoint = Endpoint::open(&args.listen, node, &settings.tls)
         .await

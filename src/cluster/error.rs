@@ -133,6 +133,13 @@ impl ClusterError {
         matches!(self.code(), Some(1049 | 1146))
     }
 
+    /// The node has `read_only`, and the account may not write there.
+    pub(crate) fn is_read_only(&self) -> bool {
+        /// ER_OPTION_PREVENTS_STATEMENT.
+        const PREVENTED: u16 = 1290;
+        self.code() == Some(PREVENTED) && self.server_message().is_some_and(|message| message.contains("read-only"))
+    }
+
     /// Whether a privilege is missing (1044, 1142, 1143, 1227, 1370, 1410).
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self.code(), Some(1044 | 1142 | 1143 | 1227 | 1370 | 1410))

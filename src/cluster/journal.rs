@@ -164,23 +164,28 @@ impl Journal {
     }
 
     async fn connect(&self) -> Result<Session, ClusterError> {
-        let mut last = None;
+        let (mut last, mut standby) = (None, None);
         let mut nodes: Vec<_> = self.connector.nodes().iter().collect();
         nodes.sort_by_key(|node| self.unfit.as_ref() == Some(&node.name));
         for node in nodes.into_iter().filter(|node| self.avoid.as_deref() != Some(&node.name)) {
             match self.connect_to(node).await {
-                Ok(Some(session)) => return Ok(session),
+                // It does for reading, and for an account that may write there.
+                Ok(Some((session, true))) => drop(standby.get_or_insert(session)),
+                Ok(Some((session, false))) => return Ok(session),
                 Ok(None) => {}
                 Err(error) => last = Some(error),
             }
+        }
+        if let Some(session) = standby {
+            return Ok(session);
         }
         Err(last.unwrap_or_else(|| {
             ClusterError::Unsupported("No node in service accepts writes to the journal.".to_owned())
         }))
     }
 
-    /// `None` where the node is not in service.
-    async fn connect_to(&self, node: &Node) -> Result<Option<Session>, ClusterError> {
+    /// A session, and whether the node has `read_only`. `None` where the node is not in service.
+    async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
         let mut session = self.connector.session(node).await?;
         let ready = session
             .query(
@@ -193,12 +198,13 @@ impl Journal {
             session.close().await;
             return Ok(None);
         }
-        session.query_all(SETTINGS).await?;
+        let sets = session.query_all(&format!("{SETTINGS}; SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF')")).await?;
+        let read_only = sets.last().map(Rows::scalar::<bool>).transpose()?.flatten() == Some(false);
         if self.causal {
             // What was written through another node, the tables themselves included, may not be here yet.
             session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;
         }
-        Ok(Some(session))
+        Ok(Some((session, read_only)))
     }
 
     /// After an error that another node may not give: one that has lost its cluster, is read-only, or has a full disk.

@@ -20,6 +20,7 @@ mod rows;
 mod session;
 mod snapshot;
 mod track;
+mod writers;
 
 pub(crate) use agreement::agreement;
 pub use agreement::{Agreement, catch_up};
@@ -30,6 +31,7 @@ pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};
 pub use session::{Outcome, Session};
 pub use snapshot::{snapshot, snapshot_all};
+pub(crate) use writers::only_reads;
 
 pub use crate::config::Node;
 pub use crate::sql::{quote_name, quote_text};

@@ -114,6 +114,8 @@ pub(super) struct Policy {
     pub(super) max_stall: Option<Text>,
     pub(super) drain_timeout: Option<Text>,
     pub(super) close_unused: Option<Text>,
+    pub(super) move_pools: Option<bool>,
+    pub(super) ignore_users: Option<Vec<String>>,
     pub(super) after_drain_timeout: Option<Text>,
     pub(super) settle: Option<Text>,
     pub(super) min_serving: Option<usize>,

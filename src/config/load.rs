@@ -343,6 +343,8 @@ impl Source<'_> {
                 Some(time) => Some(self.duration("close_unused", Some(time), Duration::ZERO)?),
                 None => default.close_unused,
             },
+            move_pools: policy.move_pools.unwrap_or(default.move_pools),
+            ignore_users: policy.ignore_users.clone().unwrap_or_default(),
             after_drain_timeout,
             settle: self.duration("settle", policy.settle.as_ref(), default.settle)?,
             min_serving: policy.min_serving.unwrap_or(default.min_serving),

@@ -11,6 +11,9 @@ use super::{Address, Node};
 /// Begins the first line.
 const MARK: &str = "# Written by `schema init`, which leaves it alone once it was edited. ";
 
+const MOVE_POOLS: &str =
+    "# Pools keep their connections, so a drain closes each between two transactions.\nmove_pools = true\n";
+
 /// What is to stand in the file.
 #[derive(Clone, Debug, Default)]
 pub struct Draft {
@@ -22,6 +25,8 @@ pub struct Draft {
     pub balancers: Vec<DraftBalancer>,
     /// `min_serving`, where the default would not do.
     pub min_serving: Option<usize>,
+    /// `move_pools`, where pools were seen.
+    pub move_pools: bool,
 }
 
 /// A `[[balancer]]`.
@@ -81,6 +86,7 @@ impl Draft {
             cluster: keys.collect(),
             balancers: balancers.map(balancer).collect::<Option<_>>()?,
             min_serving: file.get("policy").and_then(|policy| policy.get("min_serving")?.as_integer()?.try_into().ok()),
+            move_pools: file.get("policy").is_some_and(|policy| policy.get("move_pools").is_some()),
         })
     }
 
@@ -90,6 +96,7 @@ impl Draft {
         if self.cluster.is_empty() {
             self.cluster = before.cluster;
         }
+        self.move_pools |= before.move_pools;
         let known = |one: &DraftBalancer| before.balancers.iter().any(|old| old.address == one.address);
         self.balancers.retain(|one| !known(one));
         self.balancers.splice(0..0, before.balancers);
@@ -117,6 +124,9 @@ impl Draft {
         }
         for balancer in self.balancers.iter().filter(|balancer| !has(balancer)) {
             missing.push_str(&format!("\n{}", balancer.text()));
+        }
+        if self.move_pools && file.get("policy").is_none_or(|policy| policy.get("move_pools").is_none()) {
+            missing.push_str(&format!("\n[policy]\n{MOVE_POOLS}"));
         }
         missing.trim_start().to_owned()
     }
@@ -146,8 +156,10 @@ impl Draft {
                 let _ = writeln!(body, "{}{line}", if balancer.needs_login { "# " } else { "" });
             }
         }
-        if let Some(min_serving) = self.min_serving {
-            let _ = write!(body, "\n[policy]\nmin_serving = {min_serving}\n");
+        let min_serving = self.min_serving.map(|nodes| format!("min_serving = {nodes}\n"));
+        let policy = min_serving.unwrap_or_default() + if self.move_pools { MOVE_POOLS } else { "" };
+        if !policy.is_empty() {
+            let _ = write!(body, "\n[policy]\n{policy}");
         }
         format!("{MARK}{}\n{body}", checksum(&body))
     }
@@ -213,6 +225,7 @@ mod tests {
                 },
             ],
             min_serving: Some(1),
+            move_pools: true,
         };
         let text = draft.text();
         assert!(is_untouched(&text) && !is_untouched(&text.replace("db1", "db2")) && !is_untouched("[cluster]\n"));

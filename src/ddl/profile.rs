@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::ast::Statement;
 use super::model::{Settings, engine_name};
-use crate::sql::{Dialect, ServerVersion};
+use crate::sql::ServerVersion;
 
 /// `innodb_instant_alter_column_allowed`, from MDEV-20590 on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,14 +9,14 @@ use super::journal_writer::JournalWriter;
 use super::migrate::ToolRequest;
 use super::nodes::Nodes;
 use super::open::refuse_open;
-use super::{Signals, drive, session, watch};
+use super::{Signals, binlog, drive, pools, session, watch};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
 use crate::event::{Event, EventSink};
-use crate::failure::Failure;
-use crate::plan::{Method, Plan};
+use crate::failure::{ExitCode, Failure};
+use crate::plan::Plan;
 use crate::report::track::legs;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
 
@@ -36,7 +36,7 @@ pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settin
 /// Sees that the balancers can be used where the plan takes nodes out of rotation. Whether it does. `way_out` is called where
 /// a consent is missing.
 pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
-    let rolls = plan.passes.iter().any(|pass| pass.method == Method::Rsu);
+    let rolls = plan.rolls();
     if rolls {
         if let Some(text) = fleet.consent()
             && !plan.accepted.iter().any(|code| code == NO_BALANCER)
@@ -84,9 +84,13 @@ pub(super) async fn apply_for(
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     let fleet = balancers(&mut plan, connector, settings).await?;
-    if let Some(client) = &request.client {
-        // What is sent to all nodes goes to the first one, and that is the client's.
-        plan.nodes.sort_by_key(|node| node != client.node());
+    let mut aside = request.aside.clone();
+    if let Some(around) = &around {
+        aside.extend(around.thread().await);
+    }
+    tokio::select! {
+        leave = pools::will_leave_the_writer(&plan, connector, &fleet, &aside) => leave?,
+        () = signals.next() => return Err(Failure::new(ExitCode::Undone, "Stopped at your request. Nothing was changed.")),
     }
     let run_plan = RunPlan::of(&plan);
     let mut new = NewRun {
@@ -94,7 +98,8 @@ pub(super) async fn apply_for(
         title: plan.title(),
         plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
     };
-    let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes)?, around.is_some());
+    let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
+    let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes, sender)?, around.is_some());
     let writer = match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
@@ -137,6 +142,12 @@ pub(super) async fn go(
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
     }
     wind_up(&mut cx, &mut ending, machine.state().goal).await;
+    if ending.outcome.is_final()
+        && machine.state().touched
+        && let Err(error) = binlog::close(&mut cx).await
+    {
+        ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
+    }
     let summary = json!({
         "command": command,
         "outcome": ending.outcome,
@@ -146,7 +157,7 @@ pub(super) async fn go(
         "seconds": cx.seconds,
         "measured": cx.measured,
     });
-    let body = drive::body(machine.state(), &turns.out);
+    let body = drive::body(machine.state(), &turns.out, cx.gtids);
     let written = match cx.run.writer.write("end", &body).await {
         Ok(()) => cx.run.writer.finish(ending.outcome.into(), &summary).await,
         Err(error) => Err(error),

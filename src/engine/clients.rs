@@ -1,9 +1,10 @@
 //! The clients of a node, by its process list: who is there, and how their connections are closed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::balancer::{Client, Clients, Error, Pending, Trouble};
-use crate::cluster::{ClusterError, Session, quote_text};
+use crate::cluster::{ClusterError, Session, only_reads, quote_text};
 
 /// A connection that its owner has left to itself meanwhile: `ER_NO_SUCH_THREAD`.
 const GONE: u16 = 1094;
@@ -15,6 +16,8 @@ pub(crate) struct ProcessList<'a> {
     session: &'a mut Session,
     ours: Vec<u64>,
     monitors: Vec<String>,
+    /// By user: whether its connections are bystanders.
+    bystanders: BTreeMap<String, bool>,
     /// How many times InnoDB's transactions were asked for.
     asked: u64,
 }
@@ -22,11 +25,19 @@ pub(crate) struct ProcessList<'a> {
 impl<'a> ProcessList<'a> {
     /// The clients of the node that `session` is connected to: all but its own threads, replication, that session,
     /// the connections `ours` and those of the users `monitors`. It needs the PROCESS privilege to see the others.
-    pub(crate) fn new(session: &'a mut Session, ours: Vec<u64>, monitors: Vec<String>) -> Self {
-        Self { session, ours, monitors, asked: 0 }
+    pub(crate) fn new(session: &'a mut Session, ours: Vec<u64>, monitors: Vec<String>, ignored: &[String]) -> Self {
+        let bystanders = ignored.iter().map(|user| (user.clone(), true)).collect();
+        Self { session, ours, monitors, bystanders, asked: 0 }
     }
 
-    async fn read(&mut self) -> Result<Vec<Client>, ClusterError> {
+    async fn is_bystander(&mut self, user: &str) -> Result<bool, ClusterError> {
+        if !self.bystanders.contains_key(user) {
+            self.bystanders.insert(user.to_owned(), only_reads(self.session, user).await?);
+        }
+        Ok(self.bystanders[user])
+    }
+
+    pub(super) async fn read(&mut self) -> Result<Vec<Client>, ClusterError> {
         // `Connect` is somebody who has not logged in yet, such as a balancer's health check.
         let others: String = self.monitors.iter().map(|user| format!(",{}", quote_text(user))).collect();
         let sql = format!(
@@ -38,9 +49,11 @@ impl<'a> ProcessList<'a> {
         for row in self.session.query(&sql).await?.iter() {
             let id = row.get("ID")?;
             if !self.ours.contains(&id) {
+                let user: String = row.get("USER")?;
                 clients.push(Client {
                     id,
-                    user: row.get("USER")?,
+                    bystander: self.is_bystander(&user).await?,
+                    user,
                     host: row.get("HOST")?,
                     command: row.get("COMMAND")?,
                     query_id: row.get("QUERY_ID")?,
@@ -95,6 +108,16 @@ impl<'a> ProcessList<'a> {
         Ok(closed)
     }
 
+    /// A transaction or a statement that has run for some time may come to its end: it would lose more.
+    async fn close_those_in_short_transactions(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
+        const LONG: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
+        let long = self.session.query(LONG).await?.iter().map(|row| row.get(0)).collect::<Result<Vec<u64>, _>>()?;
+        let is_short = |client: &&Client| {
+            !long.contains(&client.id) && (client.command == "Sleep" || client.since < Duration::from_secs(1))
+        };
+        self.close(&clients.iter().filter(is_short).cloned().collect::<Vec<_>>()).await
+    }
+
     async fn close(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
         let mut closed = 0;
         for Client { id, .. } in clients {
@@ -146,6 +169,13 @@ impl Clients for ProcessList<'_> {
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize> {
         Box::pin(async move {
             let result = self.close_those_still_idle(idle).await;
+            result.map_err(|error| self.trouble(&error))
+        })
+    }
+
+    fn close_busy<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize> {
+        Box::pin(async move {
+            let result = self.close_those_in_short_transactions(clients).await;
             result.map_err(|error| self.trouble(&error))
         })
     }

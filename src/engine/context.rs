@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::active_run::ActiveRun;
+use super::binlog::Reserved;
 use super::fence::Watcher;
 use super::migrate::ToolRequest;
 use super::migration_session::SessionKeeper;
@@ -28,6 +29,8 @@ pub(super) struct Context<'a> {
     pub(super) session: SessionKeeper,
     pub(super) watcher: Watcher,
     pub(super) request: ToolRequest,
+    /// The GTIDs for what runs node by node. They go into the journal.
+    pub(super) gtids: Option<Reserved>,
     pub(super) seconds: Seconds,
     /// How long the last statement took that ran on one node.
     pub(super) last_ddl: Duration,
@@ -38,7 +41,7 @@ pub(super) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(super) fn new(run: ActiveRun<'a>, plan: &'a Plan, nodes: Nodes) -> Self {
         let (session, watcher, request, seconds, last_ddl, measured) = Default::default();
-        Self { run, plan, pass: 0, nodes, session, watcher, request, seconds, last_ddl, measured }
+        Self { run, plan, pass: 0, nodes, session, watcher, request, gtids: None, seconds, last_ddl, measured }
     }
 
     /// Reports an event, and keeps what it says of a statement's time.
@@ -75,14 +78,14 @@ impl<'a> Context<'a> {
         /// ER_NO_SUCH_TABLE.
         const MISSING: u16 = 1146;
         let table = format!("{}.{name}", self.run.writer.database());
-        match self.observer(0).await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
+        match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if error.code() == Some(MISSING) => {
-                let mut session = self.nodes.session(0).await?;
+                let mut session = self.nodes.on_writer().await?;
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
                 session.execute(&create, Some(Duration::from_secs(60))).await?;
                 session.close().await;
                 // A trigger on another node may write to it at once.
-                for node in 1..self.nodes.len() {
+                for node in self.nodes.others() {
                     self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
                 }
             }

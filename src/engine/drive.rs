@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::context::Context;
+use super::binlog::{self, Reserved};
+use super::context::{Context, answer};
 use super::executor::Executor;
 use super::journal_writer::JournalError;
 use super::signals::{Signals, Stop};
@@ -114,7 +115,7 @@ async fn carry_out(
     verified(&mut executor.cx, machine.state(), &action, pass);
     if let Action::Toi { .. } = action {
         // What the server said of a statement that no schema shows is known from here only.
-        let body = body(machine.state(), &executor.turns.out);
+        let body = body(machine.state(), &executor.turns.out, executor.cx.gtids);
         match executor.cx.run.writer.write("toi_answered", &body).await {
             Err(JournalError::Lost(text)) => return machine.step(Input::LeaseLost(text)),
             Err(error @ JournalError::Unwritable(_)) => executor.cx.hint(error.to_string()),
@@ -139,15 +140,26 @@ fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize)
     }
 }
 
+/// Finds out what must be in the journal before an action: what to put back, and which GTIDs it uses.
+async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Answer> {
+    let Executor { cx, turns, .. } = executor;
+    let is_of_trigger = || cx.plan.statements_of(state.pass).iter().any(|statement| statement.kind.is_of_trigger());
+    match *action {
+        Action::Drain { node } => turns.remember(cx, node).await.map_err(Answer::Failed),
+        Action::HandBack { node } => turns.remember_stand_in(cx, node).await.map_err(Answer::Failed),
+        Action::Begin { direction, .. } => binlog::reserve(cx, state.pass, direction).await.map_err(answer),
+        Action::Toi { direction } if is_of_trigger() => {
+            binlog::reserve(cx, state.pass, direction).await.map_err(answer)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Writes the intent. The input that is to be given instead of an answer when that fails.
 async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
-    if let Action::Drain { node } = action
-        && let Err(fault) = executor.turns.remember(&executor.cx, *node).await
-    {
-        return Err(Input::Answer(0, Answer::Failed(fault)));
-    }
+    prepare(executor, state, action).await.map_err(|answer| Input::Answer(0, answer))?;
     let started = Instant::now();
-    let body = body(state, &executor.turns.out);
+    let body = body(state, &executor.turns.out, executor.cx.gtids);
     let written = executor.cx.run.writer.write(action.name(), &body).await;
     executor.cx.seconds.journal += started.elapsed().as_secs_f64();
     match written {
@@ -161,6 +173,7 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
             | Action::Shield { .. }
             | Action::CatchUp { .. }
             | Action::Admit { .. }
+            | Action::HandBack { .. }
             | Action::Tidy => {
                 executor.cx.hint(error.to_string());
                 Ok(())
@@ -171,6 +184,6 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 }
 
 /// What another process needs to go on.
-pub(super) fn body(state: &State, rotation: &BTreeMap<String, FleetSaved>) -> Value {
-    json!({ "state": state.record(), "rotation": rotation })
+pub(super) fn body(state: &State, rotation: &BTreeMap<String, FleetSaved>, gtids: Option<Reserved>) -> Value {
+    json!({ "state": state.record(), "rotation": rotation, "gtids": gtids })
 }

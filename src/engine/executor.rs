@@ -48,6 +48,7 @@ impl<'a> Executor<'a> {
             Action::Desync { node } => turn::desync(cx, node).await,
             Action::CatchUp { node } => turns.catch_up(cx, node).await,
             Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
+            Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
             Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
             Action::OpenWindow => window::open(cx, state).await,
             Action::CloseWindow => window::close(cx, state).await,

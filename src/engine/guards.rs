@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::blockers::wait_until_clear;
 use super::context::{Context, answer, failed};
 use super::method::toi;
-use super::triggers::{self, Log, NOT_ALLOWED};
+use super::triggers::{self, needs_toi};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
@@ -55,7 +55,7 @@ pub(super) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> 
         let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
         let before = before + ANY_DATE;
         for trigger in &guards.local {
-            if let Err(error) = triggers::locally(cx, node, &before, &trigger.create, Log::Never).await {
+            if let Err(error) = triggers::on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
                 return answer(error);
             }
         }
@@ -80,7 +80,7 @@ pub(super) async fn remove(
 ) -> Result<(), ClusterError> {
     let there = guard_triggers(cx.observer(node).await?).await?;
     for trigger in ours.filter(|trigger| is_among(&there, trigger)) {
-        triggers::drop_trigger(cx, node, &trigger.database, &trigger.name, Log::Never).await?;
+        triggers::drop_trigger(&mut cx.nodes, node, &trigger.database, &trigger.name, None).await?;
     }
     Ok(())
 }
@@ -148,9 +148,8 @@ pub(super) async fn add_missing(
 ) -> Result<(), ClusterError> {
     let there = guard_triggers(cx.observer(node).await?).await?;
     for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
-        match triggers::locally(cx, node, before, &trigger.create, Log::Never).await {
-            // The account may not switch replication off.
-            Err(error) if error.code() == Some(NOT_ALLOWED) => {
+        match triggers::on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
+            Err(error) if needs_toi(&error) => {
                 everywhere_or(cx, trigger.create.clone(), before).await?;
             }
             done => done?,
@@ -230,7 +229,7 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
 /// Sends a statement to all nodes; an error where it is unknown whether it arrived.
 async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
     match toi::send_quietly(cx, 0, sql, before).await {
-        Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(0), why }),
+        Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),
         Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
         _ => Ok(()),
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::binlog::Reserved;
 use super::journal_writer::FoundRun;
 use crate::balancer::FleetSaved;
 use crate::failure::{ExitCode, Failure};
@@ -16,6 +17,8 @@ pub(super) struct Left {
     pub(super) state: Option<State>,
     /// What the balancers held for the nodes that are out of rotation.
     pub(super) rotation: BTreeMap<String, FleetSaved>,
+    /// The GTIDs that it has reserved last.
+    pub(super) gtids: Option<Reserved>,
 }
 
 impl Left {
@@ -31,7 +34,9 @@ impl Left {
             Failure::new(ExitCode::Unknown, text).hint(OTHER_VERSION)
         };
         let plan: Plan = serde_json::from_value(found.run.plan.clone()).map_err(|error| broken("plan", error))?;
-        let Some((_, _, body)) = &found.last else { return Ok(Self { plan, state: None, rotation: BTreeMap::new() }) };
+        let Some((_, _, body)) = &found.last else {
+            return Ok(Self { plan, state: None, rotation: BTreeMap::new(), gtids: None });
+        };
         let state = body.get("state").cloned().unwrap_or(Value::Null);
         let record: Record = serde_json::from_value(state).map_err(|error| broken("state", error))?;
         let state = record.state(&RunPlan::of(&plan));
@@ -47,7 +52,8 @@ impl Left {
             })?;
             rotation.insert(node.clone(), saved);
         }
-        Ok(Self { plan, state: Some(state), rotation })
+        let gtids = serde_json::from_value(body["gtids"].clone()).map_err(|error| broken("state", error))?;
+        Ok(Self { plan, state: Some(state), rotation, gtids })
     }
 
     /// Takes nodes out of the run. What the balancers held for them before the run drained them.
@@ -74,6 +80,10 @@ impl Left {
             if let Some(state) = &mut self.state {
                 state.lose(place);
             }
+            // Without the writer, the clients stay where they are.
+            if self.plan.writer.take_if(|writer| writer.node == name).is_some() {
+                self.state.iter_mut().flat_map(|state| &mut state.nodes).for_each(|node| node.stands_in = false);
+            }
             saved.extend(self.rotation.remove(&name));
             self.plan.without.push(name);
         }
@@ -98,7 +108,7 @@ mod tests {
         let plan: crate::plan::Plan = serde_json::from_value(plan).unwrap();
         let mut state = State::fresh(&RunPlan::of(&plan));
         state.nodes[2].done = 1;
-        Left { plan, state: Some(state), rotation: BTreeMap::new() }
+        Left { plan, state: Some(state), rotation: BTreeMap::new(), gtids: None }
     }
 
     #[test]

@@ -129,7 +129,8 @@ pub(super) async fn look(
     let Some(session) = observer else { return Err(ClusterError::Unusable { node: node.name.clone() }) };
     let provider = provider(session).await?;
     if !provider.primary {
-        return Err(ClusterError::Unsupported("it has lost the other nodes (wsrep_cluster_status)".to_owned()));
+        let text = format!("Node {} has lost the other nodes (wsrep_cluster_status).", node.name);
+        return Err(ClusterError::Unsupported(text));
     }
     Ok(Look {
         schema: fingerprint(session, objects).await?,

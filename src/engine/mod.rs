@@ -6,6 +6,7 @@
 
 mod active_run;
 mod apply;
+mod binlog;
 mod blockers;
 pub mod calibrate;
 pub(crate) mod clients;
@@ -34,6 +35,7 @@ mod open;
 mod pace;
 pub mod planner;
 mod play;
+pub(crate) mod pools;
 mod recorder;
 pub(crate) mod rehearsal;
 mod rejoin;

@@ -6,15 +6,34 @@ use crate::cluster::{ClusterError, Connector, Node, Session};
 pub(super) struct Nodes {
     pub(super) connector: Connector,
     pub(super) all: Vec<Node>,
+    /// The node that gets row changes, and statements for all nodes.
+    pub(super) writer: usize,
     /// One session for looking at each node, made when it is needed.
     pub(super) observers: Vec<Option<Session>>,
 }
 
 impl Nodes {
-    pub(super) fn new(connector: Connector, names: &[String]) -> Result<Self, ClusterError> {
+    /// Without a `writer` the first node is taken.
+    pub(super) fn new(connector: Connector, names: &[String], writer: Option<&str>) -> Result<Self, ClusterError> {
         let all = names.iter().map(|name| connector.node(name).cloned()).collect::<Result<Vec<_>, _>>()?;
         let observers = all.iter().map(|_| None).collect();
-        Ok(Self { connector, all, observers })
+        let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
+        Ok(Self { connector, all, writer, observers })
+    }
+
+    /// All nodes but the writer.
+    pub(super) fn others(&self) -> Vec<usize> {
+        (0..self.len()).filter(|node| *node != self.writer).collect()
+    }
+
+    /// A new session with the writer.
+    pub(super) async fn on_writer(&self) -> Result<Session, ClusterError> {
+        self.session(self.writer).await
+    }
+
+    /// The session for looking at the writer.
+    pub(super) async fn writer_observer(&mut self) -> Result<&mut Session, ClusterError> {
+        self.observer(self.writer).await
     }
 
     pub(super) fn len(&self) -> usize {

@@ -12,13 +12,14 @@ use super::recorder::waits_for;
 use super::reporter::report_without_run;
 use super::rotation;
 use super::signals::Signals;
-use crate::balancer::{Fleet, FleetSaved, Rules, View};
+use crate::balancer::{Fleet, FleetSaved, View};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
 use crate::event::{Event, EventSink, Seconds};
 use crate::failure::{ExitCode, Failure};
+use crate::plan::Policy;
 use crate::plan::check::{Verdict, faults_of};
 use crate::run::{Outcome, RunKind, RunState};
 
@@ -123,7 +124,7 @@ pub(crate) async fn rehearse(
     let command = "balancer check";
     run.reporter.report(Event::RunStarted { command, title, statements: 0, passes: 0, nodes, target: None });
     let seen = Rehearsal { node, before, ..Rehearsal::default() };
-    let seen = there_and_back(&mut run, Rules::from(&settings.policy), seen, &mut signals).await;
+    let seen = there_and_back(&mut run, &settings.policy, seen, &mut signals).await;
     let (state, outcome, text) = match &seen {
         Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
         // What is left is left open, so that nobody begins a run over it.
@@ -144,7 +145,7 @@ pub(crate) async fn rehearse(
 
 async fn there_and_back(
     run: &mut ActiveRun<'_>,
-    rules: Rules,
+    policy: &Policy,
     mut seen: Rehearsal,
     signals: &mut Signals,
 ) -> Result<Rehearsal, Failure> {
@@ -152,7 +153,7 @@ async fn there_and_back(
     write_down(run, &saved).await?;
     let lost = run.writer.lost();
     let drained = tokio::select! {
-        drained = hold_empty(run, &mut saved, rules, &mut seen) => drained,
+        drained = hold_empty(run, &mut saved, policy, &mut seen) => drained,
         () = signals.next() => Err(Failure::new(ExitCode::Undone, "Interrupted.")),
         _ = lost => Err(Failure::new(ExitCode::Undone, "Another run has taken the lease.")),
     };
@@ -174,14 +175,14 @@ async fn there_and_back(
 async fn hold_empty(
     run: &mut ActiveRun<'_>,
     saved: &mut FleetSaved,
-    rules: Rules,
+    policy: &Policy,
     seen: &mut Rehearsal,
 ) -> Result<(), Failure> {
     let started = Instant::now();
     rotation::drain(run, saved).await?;
     seen.drain_seconds = started.elapsed().as_secs_f64();
     let mut session = run.connector.observer(run.connector.node(&saved.node)?).await?;
-    let emptied = rotation::wait_until_empty(run, saved, Some(&mut session), Vec::new(), rules).await?;
+    let emptied = rotation::wait_until_empty(run, saved, Some(&mut session), Vec::new(), policy).await?;
     session.close().await;
     write_down(run, saved).await?;
     rotation::report_drained(run, &saved.node, started, &emptied);

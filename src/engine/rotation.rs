@@ -13,6 +13,7 @@ use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watc
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::event::Event;
 use crate::failure::sentence;
+use crate::plan::Policy;
 
 /// How often a node is asked while it is waited for.
 const LOOK: Duration = Duration::from_millis(200);
@@ -33,9 +34,9 @@ pub(super) async fn wait_until_empty(
     saved: &mut FleetSaved,
     session: Option<&mut Session>,
     mut aside: Vec<u64>,
-    rules: Rules,
+    policy: &Policy,
 ) -> Result<Emptied, Error> {
-    let node = saved.node.clone();
+    let (node, rules) = (saved.node.clone(), Rules::from(policy));
     let progress = |Progress { sessions, clients }| {
         if clients > 0 {
             run.reporter.report(Event::DrainProgress { node: node.clone(), sessions, clients });
@@ -45,7 +46,7 @@ pub(super) async fn wait_until_empty(
         Some(session) => {
             aside.extend(run.writer.thread().await.filter(|(at, _)| *at == node).map(|(_, thread)| thread));
             aside.extend(run.sampler.as_ref().and_then(|sampler| sampler.keep_out(&node)));
-            let mut clients = ProcessList::new(session, aside, run.fleet.monitors().await?);
+            let mut clients = ProcessList::new(session, aside, run.fleet.monitors().await?, &policy.ignore_users);
             run.fleet.wait_until_empty(saved, &mut clients, rules, progress).await?
         }
         None => run.fleet.wait_until_empty(saved, &mut Unlisted, rules, progress).await?,

@@ -22,7 +22,7 @@ const NO_TABLE: u16 = 1146;
 
 impl MigrationSession {
     async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
-        let mut session = cx.nodes.session(0).await?;
+        let mut session = cx.nodes.on_writer().await?;
         session.query(&format!("SET {OWN_SESSION} = 1")).await?;
         Ok(Self { session, dialect: cx.plan.dialect(), database: None, done: 0, row_count: 0, charset: None })
     }
@@ -47,7 +47,7 @@ impl MigrationSession {
         }
         let open = Self::restore(cx).await?;
         // No drain waits for it.
-        cx.request.aside.push((cx.name(0), u64::from(open.session.thread_id())));
+        cx.request.aside.push((cx.name(cx.nodes.writer), u64::from(open.session.thread_id())));
         Ok(open)
     }
 
@@ -150,7 +150,7 @@ pub(super) async fn close(cx: &mut Context<'_>, for_good: bool) {
     }
     if for_good
         && is_saved(cx)
-        && let Ok(mut session) = cx.nodes.session(0).await
+        && let Ok(mut session) = cx.nodes.on_writer().await
     {
         // What stays does no harm.
         let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));

@@ -84,6 +84,11 @@ impl Surveyor {
         }
         let setting = window::setting(cx);
         let mut seen: Vec<Seen> = looks.iter().map(|look| seen_of(cx, look, &looks, setting.as_deref())).collect();
+        if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
+            for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
+                it.unreachable.iter_mut().for_each(|why| why.push_str(&window::way_back_in(&node.name, &setting)));
+            }
+        }
         for (it, why) in seen.iter_mut().zip(lagging) {
             it.busy = it.busy.take().or(why);
         }
@@ -186,6 +191,10 @@ fn seen_of(
 }
 
 async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [Seen]) {
+    if cx.run.fleet.labels().next().is_none() {
+        // No balancer shows a drain, so a node is out from its drain until it is admitted.
+        return seen.iter_mut().for_each(|it| it.serving = !it.remembered);
+    }
     for (label, view) in cx.run.fleet.observe_patiently().await {
         match view {
             Ok(view) => {

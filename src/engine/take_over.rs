@@ -1,7 +1,5 @@
 //! Ends a run that another process left: resumes it, undoes it, or closes it.
 
-use std::collections::BTreeMap;
-
 use serde_json::json;
 
 use super::active_run::ActiveRun;
@@ -24,7 +22,6 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::event::EventSink;
 use crate::failure::{ExitCode, Failure, sentence};
-use crate::plan::Plan;
 use crate::report::track::{Board, Leg, legs};
 use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
 
@@ -54,10 +51,16 @@ pub async fn take_over(
         Some(failure) => Err(failure),
         None => pick_up(&found, gone, connector, settings, true).await,
     };
-    let PickedUp { left: Left { plan, state, rotation }, fleet, lost } = match picked_up {
+    let PickedUp { left, fleet, lost } = match picked_up {
         Ok(picked_up) => picked_up,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
+    if !gone.nodes.is_empty()
+        && let Err(failure) = leave_out(&mut writer, &found.run, &left, &fleet, &lost).await
+    {
+        return Err(writer.leave_open(&found.run, failure).await);
+    }
+    let Left { plan, state, rotation, gtids } = left;
     let run_plan = RunPlan::of(&plan);
     let mut parts = legs(&plan);
     let before = stood(connector, settings, &found.run.id).await;
@@ -71,18 +74,19 @@ pub async fn take_over(
         // The time that earlier nodes took predicts the time for the others.
         parts.retain_mut(|leg| open(leg) || before.as_ref().is_some_and(|before| before.has_ended(leg)));
     }
-    if !gone.nodes.is_empty()
-        && let Err(failure) = leave_out(&mut writer, &found.run, &plan, state.as_ref(), &rotation, &fleet, &lost).await
-    {
-        return Err(writer.leave_open(&found.run, failure).await);
-    }
-    let nodes = Nodes::new(connector.clone(), &plan.nodes)?;
+    let nodes = Nodes::new(connector.clone(), &plan.nodes, plan.first_to_get_it())?;
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
     let measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
-    let mut executor = Executor::new(Context { measured, ..Context::new(run, &plan, nodes) });
+    let mut executor = Executor::new(Context { measured, gtids, ..Context::new(run, &plan, nodes) });
     executor.turns.out = rotation;
+    if plan.rolls() && found.last.as_ref().is_some_and(|(_, _, body)| body.get("gtids").is_none()) {
+        executor.cx.hint(
+            "An earlier version began this run, and may have kept rolled statements out of binary logs. Where nodes have one, \
+             take a new backup afterwards, and check the replicas.",
+        );
+    }
     for name in &gone.nodes {
         executor.cx.hint(format!(
             "{name} has no part in this run any more. Before it starts again, delete grastate.dat in its data folder: it \
@@ -126,6 +130,7 @@ async fn pick_up(
     goes_on: bool,
 ) -> Result<PickedUp, Failure> {
     let mut left = Left::read(found)?;
+    left.plan.policy.drain_as(&settings.policy);
     let lost = left.without(&gone.nodes)?;
     are_away(&gone.nodes, connector).await?;
     for node in &left.plan.nodes {
@@ -152,9 +157,7 @@ async fn pick_up(
 async fn leave_out(
     writer: &mut JournalWriter,
     run: &RunRow,
-    plan: &Plan,
-    state: Option<&State>,
-    rotation: &BTreeMap<String, FleetSaved>,
+    Left { plan, state, rotation, gtids }: &Left,
     fleet: &Fleet,
     lost: &[FleetSaved],
 ) -> Result<(), Failure> {
@@ -163,9 +166,10 @@ async fn leave_out(
     }
     let mut kept = run.plan.clone();
     kept["nodes"] = json!(plan.nodes);
+    kept["writer"] = json!(plan.writer);
     kept["without"] = json!(plan.without);
     kept["policy"]["min_serving"] = json!(plan.policy.min_serving);
-    let body = state.map(|state| drive::body(state, rotation));
+    let body = state.as_ref().map(|state| drive::body(state, rotation, *gtids));
     writer.change_plan(kept, body).await.map_err(|error| {
         Failure::new(ExitCode::Resumable, format!("{error} Nothing was changed.")).next("schema resume")
     })
@@ -188,7 +192,10 @@ pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> 
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let (names, mut sink) = (&plan.nodes, NoSink);
     let run = ActiveRun::new(connector, fleet, writer, &mut sink);
-    let mut cx = Context { pass: state.pass, ..Context::new(run, &plan, Nodes::new(connector.clone(), names)?) };
+    let mut cx = Context {
+        pass: state.pass,
+        ..Context::new(run, &plan, Nodes::new(connector.clone(), names, plan.first_to_get_it())?)
+    };
     let copy = if state.method.copy().is_there() {
         copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {

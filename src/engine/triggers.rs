@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::binlog::{self, Gtid};
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
 use super::trial::unreplicated;
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::ClusterError;
 use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
 use crate::event::Event;
@@ -28,16 +29,12 @@ const LOCAL: Duration = Duration::from_secs(60);
 const WAIT: Duration = Duration::from_millis(20);
 /// How often a node is asked whether a trigger is gone.
 const ATTEMPTS: usize = 5;
-/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
-pub(super) const NOT_ALLOWED: u16 = 1227;
 
-/// Whether a statement goes into the binary log of its node.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Log {
-    /// It is gone when the run ends.
-    Never,
-    /// Where a replica reads the log, as in a roll.
-    ForReplicas,
+/// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
+pub(super) fn needs_toi(error: &ClusterError) -> bool {
+    /// ER_SPECIFIC_ACCESS_DENIED_ERROR.
+    const NOT_ALLOWED: u16 = 1227;
+    error.code() == Some(NOT_ALLOWED) || error.is_read_only()
 }
 
 /// Whose trigger it is, and what belongs before the statement for it.
@@ -47,7 +44,7 @@ struct Owner {
 }
 
 /// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
-/// was done: the account may not switch replication off, or the client's text is in another character set.
+/// was done: the account may not run it outside of replication, or the client's text is in another character set.
 pub(super) async fn on_each_node(
     cx: &mut Context<'_>,
     statement: usize,
@@ -65,9 +62,9 @@ pub(super) async fn on_each_node(
     let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
     let sql = with_definer(sql, dialect, &owner.account);
     let before = format!("{}{before}", owner.before);
-    cx.report(Event::ToiSent { node: cx.name(0), statement, sql: without_secrets(&sql).into_owned() });
+    cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
     let started = Instant::now();
-    let mut outcome = Ok(());
+    let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
     for node in 0..cx.nodes.len() {
         // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
         let there = match dropped {
@@ -76,8 +73,8 @@ pub(super) async fn on_each_node(
         };
         outcome = match (there, dropped) {
             (Err(error), _) => Err(error),
-            (Ok(true), Some((database, name))) => drop_trigger(cx, node, database, name, Log::ForReplicas).await,
-            _ => locally(cx, node, &before, &sql, Log::ForReplicas).await,
+            (Ok(true), Some((database, name))) => drop_trigger(&mut cx.nodes, node, database, name, gtid).await,
+            _ => on_node(&mut cx.nodes, node, &before, &sql, gtid).await,
         };
         if outcome.is_err() {
             break;
@@ -107,12 +104,12 @@ pub(super) fn ended_everywhere(
     }
 }
 
-/// The account that would own the trigger if its first node got the statement in TOI.
+/// The account that would own the trigger if the writer got the statement in TOI.
 async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
-    let mut session = match unreplicated(&cx.nodes.connector, &cx.nodes.all[0]).await {
-        Err(error) if error.code() == Some(NOT_ALLOWED) => return Ok(None),
-        session => session?,
-    };
+    if !binlog::may_run_locally(&cx.nodes).await? {
+        return Ok(None);
+    }
+    let mut session = cx.nodes.on_writer().await?;
     let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
     session.close().await;
     let (account, before) = match &cx.request.client {
@@ -133,30 +130,18 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
 /// and no DROP finds it (seen on 10.11.19). The same name on another table of the database brings the file back, and then the
 /// trigger can be replaced and dropped.
 pub(super) async fn drop_trigger(
-    cx: &mut Context<'_>,
-    node: usize,
-    database: &str,
-    trigger: &str,
-    log: Log,
-) -> Result<(), ClusterError> {
-    let logged = is_logged(cx, node, log).await?;
-    drop_on_node(&mut cx.nodes, node, database, trigger, logged).await
-}
-
-/// The same outside of a run. `logged`: it goes into the binary log.
-pub(super) async fn drop_on_node(
     nodes: &mut Nodes,
     node: usize,
     database: &str,
     trigger: &str,
-    logged: bool,
+    gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
     let name = format!("{}.{}", quote_name(database), quote_name(trigger));
     let drop = format!("DROP TRIGGER IF EXISTS {name}");
-    match on_node(nodes, node, "", &drop, logged).await {
-        // The account may not switch replication off. Where another node was quicker, this does nothing.
-        Err(error) if error.code() == Some(NOT_ALLOWED) => {
-            let mut session = nodes.session(node).await?;
+    match on_node(nodes, node, "", &drop, gtid).await {
+        // Where another node was quicker, this does nothing.
+        Err(error) if needs_toi(&error) => {
+            let mut session = nodes.session(if error.is_read_only() { nodes.writer } else { node }).await?;
             session.execute(&drop, None).await?;
             session.close().await;
             return Ok(());
@@ -175,7 +160,7 @@ pub(super) async fn drop_on_node(
             drop.clone(),
             format!("DROP TABLE IF EXISTS {name}"),
         ] {
-            on_node(nodes, node, "", &sql, false).await?;
+            on_node(nodes, node, "", &sql, None).await?;
         }
     }
     let why = format!("The trigger {name} is still there after it was dropped.");
@@ -183,7 +168,7 @@ pub(super) async fn drop_on_node(
 }
 
 /// The table of a trigger on one node. `None` where the trigger is not.
-async fn table_of(
+pub(super) async fn table_of(
     nodes: &mut Nodes,
     node: usize,
     database: &str,
@@ -212,65 +197,14 @@ async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<Str
     }))
 }
 
-/// Whether DDL that runs on one node goes into its binary log. It does where a replica reads the log of this node, which would
-/// otherwise miss it; it does not where nobody reads it, so that no GTID of the node's own comes about.
-pub(super) async fn binlog(cx: &Context<'_>, session: &mut Session) -> Result<&'static str, ClusterError> {
-    // A server before 10.6 has no wsrep_mode.
-    const LOG: &str = "SELECT @@GLOBAL.log_bin, (SELECT COUNT(*) FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'WSREP_MODE' \
-         AND VARIABLE_VALUE LIKE '%DISALLOW_LOCAL_GTID%'), (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND \
-         = 'Binlog Dump')";
-    let rows = session.query(LOG).await?;
-    let Some(row) = rows.first() else { return Ok("") };
-    let (logs, forbidden, replicas): (bool, bool, u64) = (row.get(0)?, row.get(1)?, row.get(2)?);
-    let node = session.node().to_owned();
-    if !logs {
-        return Ok("");
-    }
-    if replicas > 0 && !forbidden {
-        cx.hint(format!(
-            "{replicas} replica(s) read the binary log of {node}: the statement is logged there with a GTID of the node's \
-             own, and reaches them when it runs on {node}."
-        ));
-        return Ok("");
-    }
-    if replicas > 0 {
-        cx.hint(format!(
-            "{replicas} replica(s) read the binary log of {node}, but wsrep_mode has DISALLOW_LOCAL_GTID: the statement is \
-             not logged, and must be run on them by hand."
-        ));
-    }
-    Ok(", sql_log_bin = 0")
-}
-
-/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again.
-pub(super) async fn locally(
-    cx: &mut Context<'_>,
-    node: usize,
-    before: &str,
-    sql: &str,
-    log: Log,
-) -> Result<(), ClusterError> {
-    let logged = is_logged(cx, node, log).await?;
-    on_node(&mut cx.nodes, node, before, sql, logged).await
-}
-
-async fn is_logged(cx: &Context<'_>, node: usize, log: Log) -> Result<bool, ClusterError> {
-    if log == Log::Never {
-        return Ok(false);
-    }
-    let mut session = cx.nodes.session(node).await?;
-    let setting = binlog(cx, &mut session).await?;
-    session.close().await;
-    Ok(setting.is_empty())
-}
-
-/// The same outside of a run. `logged`: it goes into the binary log.
+/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again. Without a
+/// `gtid` it stays out of the binary log.
 pub(super) async fn on_node(
     nodes: &mut Nodes,
     node: usize,
     before: &str,
     sql: &str,
-    logged: bool,
+    gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
     /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
     const TRY_AGAIN: [u16; 4] = [1205, 1213, 1317, 1969];
@@ -279,15 +213,15 @@ pub(super) async fn on_node(
     let open = opening(nodes, node, sql).await?;
     loop {
         let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
-        if logged {
-            session.query("SET SESSION sql_log_bin = 1").await?;
-        }
         session.query_all(&format!("SELECT 1{before}")).await?;
         let attempt = async {
             // A server that is stopped while it reads the table's triggers takes them for broken, and keeps the table so for its
             // clients. What was opened before is not read again.
             if let Some(open) = &open {
                 session.query(open).await?;
+            }
+            if let Some(gtid) = gtid {
+                binlog::log_next(&mut session, gtid).await?;
             }
             session.query(&format!("SET SESSION max_statement_time = {}", wait.as_secs_f64())).await?;
             session.execute(sql, Some(LOCAL)).await

@@ -13,7 +13,7 @@ use super::misfits::RowChecks;
 use super::rejoin::{BY_ITSELF, Rejoin};
 use super::rotation::{self, Ready};
 use super::signals::Stop;
-use crate::balancer::{Emptied, Error, FleetSaved, Rules, Trouble};
+use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
@@ -62,10 +62,34 @@ impl Turns {
         if stop.is_asked.get() {
             return Ok(Answer::Cancelled);
         }
+        if let Some(standby) = read_only_standby(cx, node) {
+            set_read_only(cx, standby, false).await?;
+        }
         rotation::drain(&cx.run, saved).await.map_err(|error| balancer_fault(cx, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
         cx.seconds.drain += rotation::report_drained(&cx.run, &name, started, &emptied);
         Ok(Answer::Done)
+    }
+
+    /// Remembers what is in the balancers for a standby, if it has clients of the writer.
+    pub(super) async fn remember_stand_in(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+        let Some(writer) = &cx.plan.writer else { return Ok(()) };
+        let traffic = cx.run.fleet.traffic_patiently().await.map_err(|error| balancer_fault(cx, error))?;
+        if traffic.stands_in(&cx.name(node), &writer.node) { self.remember(cx, node).await } else { Ok(()) }
+    }
+
+    /// Leaves a standby as it was before the writer's turn. A drain sends the writer's clients back.
+    pub(super) async fn hand_back(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
+        let (name, is_drained) = (cx.name(node), self.out.contains_key(&cx.name(node)));
+        let Some(writer) = &cx.plan.writer else { return Ok(Answer::Done) };
+        if is_drained {
+            cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
+            self.drain(cx, node, stop).await?;
+        }
+        if writer.read_only_standby.as_ref() == Some(&name) {
+            set_read_only(cx, node, true).await?;
+        }
+        if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
 
     /// A balancer that was reloaded has forgotten the drain, and sends clients to a node that answers no COMMIT. It is set again.
@@ -245,13 +269,26 @@ async fn wait_until_empty(
     stop: &Stop,
 ) -> Result<Option<Emptied>, Fault> {
     let aside = cx.request.aside.iter().filter(|(at, _)| *at == saved.node).map(|(_, thread)| *thread).collect();
-    let (session, rules) = (cx.nodes.observer(node).await?, Rules::from(&cx.plan.policy));
+    let session = cx.nodes.observer(node).await?;
     let emptied = tokio::select! {
         biased;
         () = stop.asked() => return Ok(None),
-        emptied = rotation::wait_until_empty(&cx.run, saved, Some(session), aside, rules) => emptied,
+        emptied = rotation::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
     };
     emptied.map(Some).map_err(|error| balancer_fault(cx, error))
+}
+
+/// The standby with `read_only` that takes the writes during this node's turn.
+fn read_only_standby(cx: &Context<'_>, node: usize) -> Option<usize> {
+    let standby = cx.plan.writer.as_ref().filter(|writer| writer.node == cx.name(node))?.read_only_standby.as_ref()?;
+    cx.plan.nodes.iter().position(|name| name == standby)
+}
+
+async fn set_read_only(cx: &mut Context<'_>, node: usize, on: bool) -> Result<(), ClusterError> {
+    let word = if on { "ON" } else { "OFF" };
+    cx.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
+    cx.hint(format!("read_only is {word} on {} now.", cx.name(node)));
+    Ok(())
 }
 
 /// Sets `wsrep_desync=ON`.

@@ -24,7 +24,7 @@ pub(super) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
     for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
         let (_, _, before) = cx.text(0, Direction::Forward)?;
         let found = async {
-            let mut session = cx.nodes.session(0).await?;
+            let mut session = cx.nodes.on_writer().await?;
             session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
             for check in &statement.late_checks {
                 let rows = match session.ask(&check.sql, limit).await {

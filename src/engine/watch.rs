@@ -51,7 +51,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
         }
         cx.watcher.made.insert(watch.name.clone());
         // What other nodes have written without the triggers is here before the first row is read.
-        cx.observer(0).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+        cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ pub(super) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
-        let mut session = cx.nodes.session(0).await?;
+        let mut session = cx.nodes.on_writer().await?;
         session.execute(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database()), None).await?;
         session.close().await;
     }

@@ -51,6 +51,14 @@ pub(super) fn setting(cx: &Context<'_>) -> Option<String> {
     statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
 }
 
+/// What a person must know of a node that is away while the window is open.
+pub(super) fn way_back_in(node: &str, setting: &str) -> String {
+    format!(
+        " Start {node} with slave_type_conversions={setting} in its option file. Without it, it fails on rows of the other \
+         schema (error 1677) and is voted out. If that has happened, stop it and delete its grastate.dat first."
+    )
+}
+
 /// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
 /// nodes that it can reach: those are the ones to which rows go.
 pub(super) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {

@@ -52,7 +52,8 @@ const CHANGE: &[&str] = &[
 ];
 
 /// What SUPER no longer holds from 11.0 on; the names exist since 10.5.2.
-const ONCE_SUPER: &[&str] = &["BINLOG ADMIN", "CONNECTION ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
+const ONCE_SUPER: &[&str] =
+    &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "READ_ONLY ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
 impl AccountKind {
     /// The user that `schema init` proposes.

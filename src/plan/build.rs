@@ -31,6 +31,7 @@ pub fn build(drafts: Vec<Draft>, situation: &Situation<'_>) -> Plan {
         wanted: situation.wanted,
         accepted: situation.accepted.to_vec(),
         check_timeout: None,
+        writer: None,
         without: Vec::new(),
         rates: Some(situation.rates),
         basis: None,

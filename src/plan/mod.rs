@@ -47,6 +47,7 @@ mod trace;
 mod types;
 mod unreplicated;
 mod votes;
+pub(crate) mod writer;
 mod wsrep_mode;
 
 pub use alternative::alternatives;
@@ -54,6 +55,7 @@ pub use backfill::WantedWatch;
 pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
+pub(crate) use check::NOT_IN_BINLOG;
 pub use copy::TableCopy;
 pub(crate) use copy::shell_word;
 pub(crate) use copy::{COPY_TOOL, Values, against_mode, table_copy};
@@ -91,8 +93,9 @@ pub(crate) use time_zone::{UTC_OFFSETS, zones_differ};
 pub use types::{
     Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Keeps, LeftTable,
     Method, Override, Pass, Plan, PlannedStatement, Played, Replay, ReplayedUpdate, RowWork, SessionStep, Split,
-    SplitStatement, TableGuards, Watch,
+    SplitStatement, TableGuards, Watch, Writer,
 };
 pub(crate) use unreplicated::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use votes::stays_primary;
+pub use writer::Failover;
 pub(crate) use wsrep_mode::against_wsrep_mode;

@@ -65,7 +65,13 @@ pub struct Policy {
     /// A connection that has been idle for so long is closed while its node is drained; `None`: none is before `drain_timeout`.
     #[serde(default)]
     pub close_unused: Option<Duration>,
-    /// What happens with those that did not.
+    /// A drain closes every connection between two transactions at once, also those that are in use.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub move_pools: bool,
+    /// Users whose direct connections hold up no drain, such as that of a monitoring agent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore_users: Vec<String>,
+    /// What happens with sessions that did not leave.
     pub after_drain_timeout: AfterDrainTimeout,
     /// How long a node stays back in service before the next one is taken out.
     pub settle: Duration,
@@ -103,6 +109,18 @@ impl Policy {
             ("forbid", self.forbid.iter().map(|way| way.name()).collect::<Vec<_>>().join(", ")),
         ]
         .into_iter()
+        .chain(self.move_pools.then(|| ("move_pools", "true".to_owned())))
+    }
+
+    /// Takes over how nodes are drained. A run that stopped at a drain goes on with the settings that its message advised.
+    pub(crate) fn drain_as(&mut self, now: &Self) {
+        *self = Self {
+            max_stall: self.max_stall,
+            min_serving: self.min_serving.min(now.min_serving),
+            forbid: std::mem::take(&mut self.forbid),
+            keep_dropped: self.keep_dropped,
+            ..now.clone()
+        };
     }
 }
 
@@ -114,6 +132,8 @@ impl Default for Policy {
             // Pools test a connection before its next use only when it was idle for some time: HikariCP after 0.5 s, Rails
             // after 2 s.
             close_unused: Some(Duration::from_secs(3)),
+            move_pools: false,
+            ignore_users: Vec::new(),
             after_drain_timeout: AfterDrainTimeout::Stop,
             settle: Duration::from_secs(5),
             min_serving: 2,

@@ -355,9 +355,12 @@ pub struct Plan {
     /// How they run. Empty when any statement is refused.
     #[serde(default)]
     pub passes: Vec<Pass>,
-    /// The names of the nodes in the order of a roll: writers last. Empty for an offline plan.
+    /// The names of the nodes in the order of a roll: that of the configuration, with the writer last. Empty for an offline plan.
     #[serde(default)]
     pub nodes: Vec<String>,
+    /// The node that takes the clients' writes, where that is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<Writer>,
     /// Nodes that went away for good while it ran: it ends without them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
@@ -382,6 +385,19 @@ pub struct Plan {
     pub basis: Option<Basis>,
 }
 
+/// The one node that clients write to. It gets the row changes, and its turn in a roll comes last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Writer {
+    /// Its name.
+    pub node: String,
+    /// A connection stays with it until its client closes it: no balancer moves sessions by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pinned: bool,
+    /// The standby that takes the writes during its turn, where that has `read_only`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_only_standby: Option<String>,
+}
+
 /// What is assumed of a plan of an earlier version, which does not say it.
 fn yes() -> bool {
     true
@@ -396,6 +412,17 @@ impl Plan {
     /// What its statements are read with again.
     pub fn dialect(&self) -> Dialect {
         Dialect::new(self.server_version.parse().unwrap_or(ServerVersion::new(10, 11, 0)))
+    }
+
+    /// The node that gets row changes, and statements for all nodes.
+    pub(crate) fn first_to_get_it(&self) -> Option<&str> {
+        let writer = self.writer.as_ref().map(|writer| &writer.node).filter(|node| self.nodes.contains(node));
+        writer.or(self.nodes.first()).map(String::as_str)
+    }
+
+    /// Whether a pass takes nodes out of rotation.
+    pub(crate) fn rolls(&self) -> bool {
+        self.passes.iter().any(|pass| pass.method == Method::Rsu)
     }
 
     /// The statement with that index.

@@ -25,7 +25,7 @@ pub(crate) fn against_wsrep_mode(draft: &Draft, schema: &SchemaSoFar, server: &N
 }
 
 fn names_primary_key(create: &CreateTable) -> bool {
-    create.keys.iter().any(|key| key.kind == KeyType::Primary)
+    create.keys.iter().any(|key| key.key_type == KeyType::Primary)
         || create.columns.iter().any(|column| column.key == Some(ColumnKey::Primary))
 }
 

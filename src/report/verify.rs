@@ -87,7 +87,7 @@ fn describe(out: &mut String, difference: &Difference, style: Style) {
         for repair in &difference.repair {
             if repair.node != node {
                 node = &repair.node;
-                let _ = writeln!(out, "    -- on {node}\n    SET SESSION wsrep_OSU_method = 'RSU';");
+                let _ = writeln!(out, "    -- on {node}\n    SET SESSION wsrep_OSU_method = 'RSU', sql_log_bin = 0;");
             }
             let end = if repair.sql.starts_with("--") { "" } else { ";" };
             let _ = writeln!(out, "    {}{end}", repair.sql.replace('\n', "\n    "));

@@ -81,6 +81,11 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// The writer is back: moves the clients that went to this standby back to it. The standby is out of rotation for a moment.
+    HandBack {
+        /// The standby.
+        node: usize,
+    },
     /// Lets the node serve for the time of the policy before the next one is taken out.
     Settle {
         /// The node that has just come back.
@@ -149,6 +154,7 @@ impl Action {
             | Self::Compare { node }
             | Self::CatchUp { node }
             | Self::Admit { node }
+            | Self::HandBack { node }
             | Self::Settle { node } => Some(*node),
             _ => None,
         }
@@ -173,6 +179,7 @@ impl Action {
             Self::Compare { .. } => "compare",
             Self::CatchUp { .. } => "catch_up",
             Self::Admit { .. } => "admit",
+            Self::HandBack { .. } => "hand_back",
             Self::Settle { .. } => "settle",
             Self::Clear => "clear",
             Self::Toi { .. } => "toi",

@@ -25,6 +25,13 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         return Next::End;
     }
     let away = state.away();
+    // Two nodes take writes until this is done, so nothing is looked at first after the writer's return.
+    let writer_is_back = state.now.surveyed || plan.writer.is_some() && state.now.settling == plan.writer;
+    if let (Some(node), None, true, false) =
+        (state.nodes.iter().position(|node| node.stands_in), away, writer_is_back, state.now.stranded)
+    {
+        return Next::Do(Action::HandBack { node });
+    }
     let wanting = state.next_node(pass);
     if let (Some(node), None, Some(_)) = (state.now.settling, away, wanting) {
         return Next::Do(Action::Settle { node });

@@ -92,7 +92,7 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {
-    let home = state.nodes.iter().all(super::Node::in_service)
+    let home = state.nodes.iter().all(|node| node.in_service() && !node.stands_in)
         && !state.method.window().is_there()
         && !state.method.guards().is_there()
         && !state.method.copy().is_there()
@@ -143,6 +143,13 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
         if node.desynced {
             left.push(format!("Node {name} has wsrep_desync=ON."));
         }
+    }
+    if state.nodes.iter().any(|node| node.stands_in) {
+        left.push(
+            "A standby may still have clients of the writer, and read_only switched off for them. `schema resume` moves them \
+             back."
+                .to_owned(),
+        );
     }
     let pass = plan.passes.get(state.pass).filter(|pass| pass.method == Method::Rows && state.method.sent());
     if let Some(statement) = pass.and_then(|pass| pass.statements.first()) {

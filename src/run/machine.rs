@@ -11,6 +11,9 @@ use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind,
 /// How often a statement is begun on a node before the run gives up.
 const ATTEMPTS: u32 = 5;
 
+/// How often one step may be taken without bringing any node further. Something undoes it then.
+const REPEATS: usize = 25;
+
 /// What the pause after a kill is for.
 const KILLED: &str = "The statement was killed.";
 
@@ -106,6 +109,7 @@ impl Machine {
                     self.state.pass += 1;
                     self.state.enter(&self.plan);
                 }
+                Next::Do(action) if self.goes_round(&action) => {}
                 Next::Do(action) => {
                     self.intend(&action);
                     self.count += 1;
@@ -115,6 +119,22 @@ impl Machine {
                 }
             }
         }
+    }
+
+    /// Stops a run that takes the same step again and again. Waiting has a limit of its own: the plan's patience.
+    fn goes_round(&mut self, action: &Action) -> bool {
+        let state = &mut self.state;
+        let waits = matches!(action, Action::Survey | Action::Pause { .. } | Action::Kill { .. });
+        if waits || state.repeats(action) <= REPEATS {
+            return false;
+        }
+        let node = action.node().map_or_else(String::new, |node| format!(" for node {}", self.plan.nodes[node]));
+        let text =
+            format!("The step `{}`{node} was taken {REPEATS} times. Something undoes it each time.", action.name());
+        state.now.stuck = state.goal == Goal::Stop;
+        state.now.steps.0.clear();
+        state.stop_for(Fault::new(FaultKind::Failed, text));
+        true
     }
 
     fn intend(&mut self, action: &Action) {
@@ -127,8 +147,11 @@ impl Machine {
             Action::Drain { node } => {
                 state.nodes[*node].place = Place::Leaving;
                 state.now.vetted = None;
+                if self.plan.writer == Some(*node) {
+                    state.nodes.iter_mut().enumerate().for_each(|(other, it)| it.stands_in = other != *node);
+                }
             }
-            Action::Admit { node } => state.nodes[*node].place = Place::Leaving,
+            Action::Admit { node } | Action::HandBack { node } => state.nodes[*node].place = Place::Leaving,
             Action::Desync { node } => state.nodes[*node].desynced = true,
             Action::Begin { node, statement, direction } => {
                 // What names a column goes before the column does, and whether it goes or not.
@@ -280,6 +303,7 @@ impl Machine {
             state.touched = false;
             if let Action::Drain { node } = action {
                 state.nodes[*node].place = Place::Serving;
+                state.nodes.iter_mut().for_each(|node| node.stands_in = false);
             }
             if matches!(action, Action::Copy | Action::Guard) {
                 state.method = MethodState::new(self.plan.method(state.pass));
@@ -291,6 +315,11 @@ impl Machine {
             // the run ends.
             Action::Drain { .. } | Action::Clear | Action::Vet { .. } | Action::Guard | Action::OpenWindow => {
                 state.stop_for(fault)
+            }
+            // The standby is put back into service, with the clients that it has.
+            Action::HandBack { .. } => {
+                state.stop_for(fault);
+                (state.now.stranded, state.now.surveyed) = (true, false);
             }
             Action::Desync { node } => {
                 state.stop_for(fault);
@@ -342,6 +371,10 @@ fn done(state: &mut State, action: &Action) {
             state.now.settling = Some(*node);
             state.now.attempts = 0;
             state.now.surveyed = false;
+        }
+        Action::HandBack { node } => {
+            (state.nodes[*node].place, state.nodes[*node].stands_in) = (Place::Serving, false);
+            state.now.surveyed &= state.nodes.iter().any(|node| node.stands_in);
         }
         Action::Settle { .. } => {
             state.now.settling = None;

@@ -47,6 +47,8 @@ pub struct RunPlan {
     pub passes: Vec<RunPass>,
     /// The names of the nodes, in the order of the plan. For messages only.
     pub nodes: Vec<String>,
+    /// The one node that takes the clients' writes.
+    pub writer: Option<usize>,
     /// How many must stay in service.
     pub min_serving: usize,
     /// How long a node that is away may take to come back before the run stops.
@@ -86,6 +88,7 @@ impl RunPlan {
         Self {
             passes,
             nodes: plan.nodes.clone(),
+            writer: plan.writer.as_ref().and_then(|writer| plan.nodes.iter().position(|node| *node == writer.node)),
             min_serving: plan.policy.min_serving,
             patience: plan.policy.drain_timeout,
         }

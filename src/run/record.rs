@@ -109,8 +109,13 @@ mod tests {
             (Method::Rows, "sent", MethodState::Rows(Rows { begun: true })),
         ] {
             let pass = RunPass { method, statements: Vec::new(), window: false, guards: false, shields: false };
-            let plan =
-                RunPlan { passes: vec![pass; 2], nodes: Vec::new(), min_serving: 0, patience: Default::default() };
+            let plan = RunPlan {
+                passes: vec![pass; 2],
+                nodes: Vec::new(),
+                writer: None,
+                min_serving: 0,
+                patience: Default::default(),
+            };
             let mut record = record.clone();
             set.split(' ').for_each(|field| record[field] = json!(true));
             let state = serde_json::from_value::<Record>(record.clone()).unwrap().state(&plan);

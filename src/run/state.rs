@@ -32,6 +32,9 @@ pub struct Node {
     /// It has the triggers that only changed nodes can have, as far as was seen.
     #[serde(skip)]
     pub shielded: bool,
+    /// It may have clients of the writer, or `read_only` switched off for them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stands_in: bool,
     /// The value of `slave_type_conversions` before this run changed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversions: Option<String>,
@@ -180,6 +183,10 @@ pub struct Now {
     pub settling: Option<usize>,
     /// How often the statement was begun on this node without success.
     pub attempts: u32,
+    /// Clients have not left a standby. This process does not try again.
+    pub stranded: bool,
+    /// The steps that were taken since a node last got a statement or lost one, and how many statements the nodes held then.
+    pub steps: (Vec<super::Action>, Vec<usize>),
     /// Something that had to be put right could not be: the run ends where it stands.
     pub stuck: bool,
     /// Another process has begun the run, and the journal holds no step of it.
@@ -195,6 +202,7 @@ impl State {
             done: 0,
             compared: true,
             shielded: false,
+            stands_in: false,
             conversions: None,
         };
         let mut state = Self {
@@ -251,6 +259,7 @@ impl State {
         self.now.cleared = false;
         self.now.surveyed = false;
         self.now.attempts = 0;
+        self.now.steps.0.clear();
         for node in &mut self.nodes {
             node.done = 0;
             node.compared = true;
@@ -273,6 +282,16 @@ impl State {
     pub(super) fn stop_for(&mut self, fault: Fault) {
         self.blame(fault);
         self.goal = Goal::Stop;
+    }
+
+    /// Counts a step. How often it was taken without bringing any node further.
+    pub(super) fn repeats(&mut self, action: &super::Action) -> usize {
+        let (steps, held) = &mut self.now.steps;
+        if !held.iter().eq(self.nodes.iter().map(|node| &node.done)) {
+            (*steps, *held) = (Vec::new(), self.nodes.iter().map(|node| node.done).collect());
+        }
+        steps.push(action.clone());
+        steps.iter().filter(|step| *step == action).count()
     }
 
     /// The one node that this run has out of rotation, or desynced.

@@ -261,7 +261,7 @@ mod tests {
         };
         let pass =
             RunPass { method: Method::Toi, statements: vec![statement], window: false, guards: false, shields: false };
-        RunPlan { passes: vec![pass], nodes: vec!["n1".to_owned()], min_serving: 0, patience }
+        RunPlan { passes: vec![pass], nodes: vec!["n1".to_owned()], writer: None, min_serving: 0, patience }
     }
 
     #[test]

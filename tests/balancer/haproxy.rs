@@ -16,7 +16,8 @@ use super::{drain, fleet};
 const READY: u32 = 0;
 const MAINTENANCE: u32 = 1;
 const DRAIN: u32 = 8;
-const RULES: Rules = Rules { timeout: Duration::from_secs(5), unused: None, then: AfterDrainTimeout::Stop };
+const RULES: Rules =
+    Rules { timeout: Duration::from_secs(5), unused: None, moves_pools: false, then: AfterDrainTimeout::Stop };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Server {

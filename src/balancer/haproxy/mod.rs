@@ -10,6 +10,7 @@
 //! for the node are therefore cleared (`sticky`), and those of `use-server` rules and cookies, against which the empty
 //! node goes into maintenance (`shut`).
 
+mod failover;
 mod find;
 mod shut;
 mod socket;
@@ -25,7 +26,7 @@ pub(super) use find::{recognise, sockets};
 use socket::Socket;
 use tables::{Server, admin};
 
-use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Trouble, View, Watch};
+use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
 use crate::config::Address;
 
 /// One HAProxy.
@@ -234,10 +235,11 @@ impl HaProxy {
             .keys()
             .map(|node| Ok(NodeView::of(node, self.places(node, servers)?.into_iter().map(place).collect())))
             .collect::<Result<_, Error>>()?;
-        let notes = match old.len() {
+        let mut notes = match old.len() {
             0 => Vec::new(),
             n => vec![format!("{n} old worker(s) of an earlier reload still run and may hold sessions.")],
         };
+        notes.extend(self.backends.iter().filter_map(|backend| self.second_writers(backend, servers)));
         Ok(View { balancer: self.label.clone(), kind: "haproxy", nodes, monitors: Vec::new(), last: Vec::new(), notes })
     }
 
@@ -448,6 +450,10 @@ fn place(server: &Server) -> Place {
 impl Balancer for HaProxy {
     fn label(&self) -> &str {
         &self.label
+    }
+
+    fn traffic(&self) -> Pending<'_, Option<Traffic>> {
+        Box::pin(async { self.read_traffic().await.map(Some) })
     }
 
     fn check(&self) -> Pending<'_, View> {

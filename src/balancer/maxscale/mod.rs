@@ -17,7 +17,8 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 use self::master::Choice;
 use super::password::Password;
-use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Trouble, View, Watch};
+use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
+use crate::plan::Failover;
 
 /// How long a change may take to show: the monitor takes it up at its next tick (2 s by default).
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
@@ -460,6 +461,20 @@ fn percent(name: &str) -> String {
 impl Balancer for MaxScale {
     fn label(&self) -> &str {
         &self.label
+    }
+
+    fn traffic(&self) -> Pending<'_, Option<Traffic>> {
+        Box::pin(async {
+            let (servers, mut connections, mut failover) = (self.servers().await?, BTreeMap::new(), None);
+            for node in self.servers.keys() {
+                let server = self.find(node, &servers)?;
+                connections.insert(node.clone(), server.connections + server.pooled);
+                if server.is("Master") {
+                    failover = Some(Failover { active: node.clone(), ranking: Vec::new() });
+                }
+            }
+            Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+        })
     }
 
     fn check(&self) -> Pending<'_, View> {

@@ -18,7 +18,8 @@ use self::admin::{Admin, AdminLogin, Record};
 use self::layout::{GaleraGroup, Given, Tables};
 use self::servers::{Server, ServerRow, carried, changes, quote};
 use super::password::Password;
-use super::{Balancer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Trouble, View, Watch};
+use super::{Balancer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
+use crate::plan::Failover;
 use crate::queries::Seen;
 
 /// How often a change is tried where somebody else changes the same tables, and the pause in between.
@@ -475,6 +476,7 @@ struct Pool {
     host: String,
     port: u16,
     used: u64,
+    free: u64,
 }
 
 impl Pool {
@@ -482,6 +484,7 @@ impl Pool {
         let text = |column: &str| record.get(column)?.as_deref();
         Some(Self {
             hostgroup: text("hostgroup")?.parse().ok()?,
+            free: text("ConnFree")?.parse().ok()?,
             host: text("srv_host")?.to_owned(),
             port: text("srv_port")?.parse().ok()?,
             used: text("ConnUsed")?.parse().ok()?,
@@ -519,6 +522,24 @@ fn described<'a>(rows: impl Iterator<Item = &'a ServerRow>) -> String {
 impl Balancer for ProxySql {
     fn label(&self) -> &str {
         &self.login.label
+    }
+
+    fn traffic(&self) -> Pending<'_, Option<Traffic>> {
+        Box::pin(async {
+            let mut admin = self.connect().await?;
+            let (tables, pool) = (self.tables(&mut admin).await?, self.pool(&mut admin).await?);
+            let (mut connections, mut writers) = (BTreeMap::new(), Vec::new());
+            for node in self.servers.keys() {
+                let server = self.server(node)?;
+                let held = pool.iter().filter(|pool| pool.server() == server).map(|pool| pool.used + pool.free);
+                connections.insert(node.clone(), held.sum());
+                let writes = |row: &ServerRow| tables.groups.iter().any(|group| group.writer == row.hostgroup);
+                writers.extend(tables.of(server).any(|row| writes(row) && row.is_usable()).then(|| node.clone()));
+            }
+            let active = writers.pop().filter(|_| writers.is_empty());
+            let failover = active.map(|active| Failover { active, ranking: Vec::new() });
+            Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+        })
     }
 
     fn check(&self) -> Pending<'_, View> {

@@ -90,7 +90,7 @@ impl<'a> NewColumn<'a> {
         }
         for _ in 0..ROUNDS {
             // What other nodes have written without the triggers is here then.
-            cx.observer(0).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+            cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             if rows::until_few(cx, &again, statement).await? == 0 {
                 // An UPDATE that stores a wrong value again changes no row either.
                 let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
@@ -208,7 +208,7 @@ async fn own_trigger(nodes: &mut Nodes, change: &ColumnChange) -> Result<Option<
     const TRIGGERS: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? \
                             AND LEFT(trigger_name, CHAR_LENGTH(?)) <> ? LIMIT 1";
     let names = (&change.table.database, &change.table.table, GUARD_PREFIX, GUARD_PREFIX);
-    nodes.observer(0).await?.query_with(TRIGGERS, names).await?.scalar()
+    nodes.writer_observer().await?.query_with(TRIGGERS, names).await?.scalar()
 }
 
 /// How many of the triggers each node has.

@@ -43,7 +43,7 @@ pub(super) async fn rows_in_the_way(
 pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
     /// Any DDL in TOI on one of its tables ends a query.
     const TRIES: u32 = 3;
-    let mut session = cx.nodes.session(0).await?;
+    let mut session = cx.nodes.on_writer().await?;
     session
         .query_all(&format!(
             "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1; \

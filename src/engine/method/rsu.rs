@@ -16,10 +16,10 @@ use crate::engine::look::{Provider, provider};
 use crate::engine::migration_session::NOT_KEPT;
 use crate::engine::signals::Stop;
 use crate::engine::turn::Turns;
-use crate::engine::{guards, triggers};
+use crate::engine::{binlog, guards};
 use crate::event::Event;
 use crate::plan::facts::TableName;
-use crate::plan::{AfterDrainTimeout, PlannedStatement};
+use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG, PlannedStatement};
 use crate::run::{Answer, Begun, Direction};
 use crate::sql::without_secrets;
 
@@ -128,7 +128,7 @@ impl Rsu {
         }
         let table = cx.statement(place).and_then(PlannedStatement::table);
         let before = cx.nodes.provider(node).await?;
-        let mut session = dedicated(cx, node, &before_it).await?;
+        let mut session = dedicated(cx, node, place, &before_it).await?;
         let gate = gate(cx, node, table.as_ref()).await?;
         let gated = gate.is_some();
         let thread = session.thread_id();
@@ -376,13 +376,12 @@ impl Rsu {
 }
 
 /// The session that runs the DDL, and nothing else.
-async fn dedicated(cx: &Context<'_>, node: usize, before: &str) -> Result<Session, ClusterError> {
+async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.session(node).await?;
-    let log = triggers::binlog(cx, &mut session).await?;
     session
         .query_all(&format!(
             "SET SESSION wsrep_OSU_method = 'RSU', lock_wait_timeout = {LOCK_WAIT_SECONDS}, innodb_lock_wait_timeout = \
-             {LOCK_WAIT_SECONDS}{log}{before}"
+             {LOCK_WAIT_SECONDS}{before}"
         ))
         .await?;
     let method: Option<String> = session.query("SELECT @@SESSION.wsrep_OSU_method").await?.scalar()?;
@@ -391,6 +390,18 @@ async fn dedicated(cx: &Context<'_>, node: usize, before: &str) -> Result<Sessio
             "Node {} did not accept wsrep_OSU_method=RSU for the session; nothing was sent.",
             session.node()
         )));
+    }
+    if let Some(gtids) = cx.gtids {
+        match binlog::log_next(&mut session, gtids.of(place)).await {
+            Err(error) if error.is_denied() && cx.plan.accepts(NOT_IN_BINLOG) => {
+                cx.hint(format!(
+                    "The change is not in the binary log of {}. Take a new backup, and run it on replicas by hand.",
+                    session.node()
+                ));
+                binlog::leave_out(&mut session).await?;
+            }
+            logged => logged?,
+        }
     }
     Ok(session)
 }

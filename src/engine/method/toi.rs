@@ -39,7 +39,7 @@ fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {
     )
 }
 
-/// Sends the statement, or its inverse, from the first node of the plan.
+/// Sends the statement, or its inverse, from the writer.
 pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
     let Some((statement, sql, before)) = cx.text(0, direction) else {
         return Answer::Failed(failed(NOT_KEPT));
@@ -167,7 +167,7 @@ async fn deliver(
             () = tokio::time::sleep_until(next) => {
                 next = Instant::now() + PROGRESS;
                 report_progress(cx, statement).await;
-                if cx.nodes.provider(0).await.is_ok_and(|now| now.ready && now.primary) {
+                if cx.nodes.provider(cx.nodes.writer).await.is_ok_and(|now| now.ready && now.primary) {
                     in_service = Instant::now();
                 } else if in_service.elapsed() > OUT_OF_SERVICE {
                     work.abort();
@@ -175,7 +175,7 @@ async fn deliver(
                         "{} has been out of the cluster's primary component for {} s and does not answer the \
                          statement that was sent to it. Bring it back, then run `schema resume`, which finds out \
                          whether it ran.",
-                        cx.name(0),
+                        cx.name(cx.nodes.writer),
                         OUT_OF_SERVICE.as_secs(),
                     );
                     return Answer::Unsure(text);
@@ -194,13 +194,13 @@ async fn deliver(
     triggers::ended_everywhere(cx, statement, started, outcome, reported)
 }
 
-/// Waits until every node has committed what the first one has, the statement among it. Nodes are given ten times
-/// what the first one needed, and a minute: a slower disk is no failure.
+/// Waits until every node has committed what the writer has, the statement among it. Nodes are given ten times
+/// what the writer needed, and a minute: a slower disk is no failure.
 async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Duration) -> Result<(), ClusterError> {
     let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
-    let target = cx.nodes.last_committed(0).await?;
+    let target = cx.nodes.last_committed(cx.nodes.writer).await?;
     let mut next = Instant::now() + PROGRESS;
-    for node in 1..cx.nodes.len() {
+    for node in cx.nodes.others() {
         while cx.nodes.last_committed(node).await? < target {
             if Instant::now() > deadline {
                 let text = format!("{} has not finished the statement that the others have.", cx.name(node));
@@ -217,7 +217,7 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
 }
 
 pub(in crate::engine) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
-    let mut session = cx.nodes.session(0).await?;
+    let mut session = cx.nodes.on_writer().await?;
     reaches_all(&mut session, before).await?;
     Ok(session)
 }

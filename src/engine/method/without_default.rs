@@ -4,7 +4,7 @@
 use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::context::{Context, answer};
-use crate::engine::triggers::{NOT_ALLOWED, on_node};
+use crate::engine::triggers::{needs_toi, on_node};
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::quote_name;
@@ -21,14 +21,14 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     let Some((has_rows, table)) = filled_with_rows(&statement.sql, cx.plan.dialect()).zip(statement.table()) else {
         return Ok(Answer::Done);
     };
-    let columns = cx.observer(0).await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
+    let columns = cx.nodes.writer_observer().await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
     let Some((_, _, before)) = &cx.text(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
         return Ok(Answer::Done);
     };
     // While the table is empty, each node can make it anew by itself.
     if !has_rows {
         match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
-            Err(error) if error.code() == Some(NOT_ALLOWED) => {}
+            Err(error) if needs_toi(&error) => {}
             done => return done.map(|()| Answer::Done),
         }
     }
@@ -39,9 +39,9 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
 }
 
 async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &str) -> Result<(), ClusterError> {
-    for node in 1..cx.nodes.len() {
-        on_node(&mut cx.nodes, node, "", drop, false).await?;
-        on_node(&mut cx.nodes, node, before, create, false).await?;
+    for node in cx.nodes.others() {
+        on_node(&mut cx.nodes, node, "", drop, None).await?;
+        on_node(&mut cx.nodes, node, before, create, None).await?;
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(super) struct TableLocks {
 
 fn all_nodes(connector: &Connector) -> Result<Nodes, ClusterError> {
     let names: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
-    Nodes::new(connector.clone(), &names)
+    Nodes::new(connector.clone(), &names, None)
 }
 
 impl TableLocks {
@@ -52,7 +52,7 @@ impl TableLocks {
             let watch = Watch::of_lock(table);
             let is_fenced = self.is_held(&watch);
             if !is_fenced {
-                let (observer, table) = (nodes.observer(0).await?, &watch.table);
+                let (observer, table) = (nodes.writer_observer().await?, &watch.table);
                 // A dump locks each table that it has just made.
                 if observer.query_with(IS_TABLE, (&table.database, &table.table)).await?.is_empty()
                     || observer.query(&format!("SELECT 1 FROM {} LIMIT 1", table.quoted())).await?.is_empty()
@@ -69,7 +69,11 @@ impl TableLocks {
             self.fence.raise(nodes, &watch.name).await?;
             for node in (0..nodes.len()).filter(|_| !is_fenced) {
                 for trigger in &watch.triggers {
-                    triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, false).await?;
+                    match triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {
+                        // No client writes there.
+                        Err(error) if error.is_read_only() => {}
+                        made => made?,
+                    }
                 }
             }
         }
@@ -95,7 +99,7 @@ impl TableLocks {
         for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
             for node in 0..nodes.len() {
                 if let Err(error) =
-                    triggers::drop_on_node(&mut nodes, node, &trigger.database, &trigger.name, false).await
+                    triggers::drop_trigger(&mut nodes, node, &trigger.database, &trigger.name, None).await
                 {
                     tracing::warn!("The trigger {}.{} could not be dropped: {error}", trigger.database, trigger.name);
                 }

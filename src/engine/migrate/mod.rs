@@ -100,13 +100,16 @@ pub struct Migration<'a> {
     halted: Option<String>,
 }
 
-/// The node that the tool's sessions are with: it is in service, and has applied all that the cluster has committed.
+/// The node that the tool's sessions are with: it is in service, and has applied all that the cluster has committed. It is the
+/// `writer`, if that can be had.
 ///
 /// # Errors
 /// When there is none (exit 4).
-pub(crate) async fn choose_node(connector: &Connector) -> Result<Node, Failure> {
+pub(crate) async fn choose_node(connector: &Connector, writer: Option<&str>) -> Result<Node, Failure> {
     let mut failure = Failure::unobservable("No node is in service for the command.");
-    for node in connector.nodes() {
+    let mut nodes: Vec<&Node> = connector.nodes().iter().collect();
+    nodes.sort_by_key(|node| Some(node.name.as_str()) != writer);
+    for node in nodes {
         if let Address::Unix(_) = node.address {
             // The server would take each client of the endpoint for the user that runs this program.
             failure =

@@ -26,7 +26,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool
     let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
     let left = left_by(&statements, dialect);
-    let node = choose_node(connector).await?;
+    let node = choose_node(connector, None).await?;
     let scope = objects(&statements).scope;
     let seen = connector.look(&node, async |session| snapshot(session, &scope).await).await?;
     Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))

@@ -1,6 +1,7 @@
 //! A plan on a live cluster: facts from every node, the tables as they are, what the server's own parser and the rows
 //! say, and then the same judgement and decision as without a cluster.
 
+mod clients;
 mod dependents;
 mod guards;
 mod keep;
@@ -13,6 +14,7 @@ mod rows;
 mod syntax;
 mod tables;
 
+pub(crate) use clients::find_writer;
 pub use played::played;
 
 use std::collections::BTreeMap;
@@ -30,9 +32,10 @@ use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
 use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeFacts, NodeObservation, TableFacts, TableName, seen_nodes, unseen_nodes};
+use crate::plan::writer::roll_order;
 use crate::plan::{
-    Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Method, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement,
-    Rates, Rolling, Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, beyond_reading, build, check,
+    Draft, Drafter, Drafts, INSTALL_COPY_TOOL, Named, ONE_TRANSACTION, Override, Part, Plan, PlannedStatement, Rates,
+    Rolling, Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, beyond_reading, build, check,
     defer_row_checks, named_again, redraft, whole_up_to,
 };
 use crate::queries::written_rows;
@@ -79,8 +82,6 @@ const SAMPLE: Duration = Duration::from_millis(40);
 /// How long they are watched before a plan is refused for flow control, of which one pause of some milliseconds fills the
 /// short sample.
 const LONGER: Duration = Duration::from_millis(500);
-/// How long they are watched before a roll learns which node writes most. Every roll waits for it.
-const WRITES: Duration = Duration::from_millis(200);
 
 /// How long a run that is to begin waits for nodes that have to catch up first.
 const CATCH_UP: Duration = Duration::from_secs(20);
@@ -120,7 +121,7 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     }
     let server = reference(&cluster.nodes)?;
     let profile = profile(server);
-    let node = connector.node(&cluster.order[0]).map_err(unseen)?;
+    let node = connector.node(&cluster.spare).map_err(unseen)?;
     let database = request.database.as_deref().map(|name| profile.settings.fold(name));
     let database = database.as_deref();
     let mut texts = request.texts.clone();
@@ -189,7 +190,7 @@ async fn without_database(connector: &Connector, cluster: &ClusterState, unquali
             "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
         session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
     };
-    let found = match connector.node(&cluster.order[0]) {
+    let found = match connector.node(&cluster.spare) {
         Ok(node) => connector.look(node, find).await.unwrap_or_default(),
         Err(_) => Vec::new(),
     };
@@ -235,7 +236,7 @@ pub(crate) async fn recheck(
     let named = named_again(&saved, &profile);
     let mut seen = tables::look(connector, &named, &profile, None).await;
     let drafts = redraft(&saved, &mut seen.catalog, &profile);
-    let node = connector.node(&cluster.order[0]).map_err(unseen)?;
+    let node = connector.node(&cluster.spare).map_err(unseen)?;
     let again = |catalog: &mut Catalog| Ok(redraft(&saved, catalog, &profile));
     let known = (&seen.before, &seen.sizes);
     let (drafts, refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
@@ -274,8 +275,10 @@ pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The nodes as they are, and how fast they were.
 struct ClusterState {
     nodes: Vec<NodeObservation>,
-    /// The nodes' names in the order of a roll.
+    /// The nodes' names.
     order: Vec<String>,
+    /// The node that is asked what any node can say.
+    spare: String,
     rates: Rates,
 }
 
@@ -288,7 +291,7 @@ impl ClusterState {
         let (nodes, rates, ()) =
             tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
         reference(&nodes)?;
-        Ok(Self { order: writers_last(&nodes), nodes, rates })
+        Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
     }
 }
 
@@ -319,10 +322,9 @@ async fn decided(
     (mut drafts, refused): (Vec<Draft>, BTreeMap<usize, Reason>),
     choices: &Choices<'_>,
 ) -> Result<Planned, Failure> {
-    let ClusterState { mut nodes, order, rates } = cluster;
+    let ClusterState { nodes, order, spare, rates } = cluster;
     let server = reference(&nodes)?;
-    // The node that writes least can spare it most.
-    let spare = connector.node(&order[0]).map_err(unseen)?;
+    let spare = connector.node(&spare).map_err(unseen)?;
     count_rows(connector, spare, &mut drafts, whole_up_to(&settings.policy), choices.check_timeout).await;
     defer_row_checks(&mut drafts, &seen.sizes);
     let (mut obstacles, misfits) = asked(connector, spare, &drafts, choices).await;
@@ -364,19 +366,13 @@ async fn decided(
     }
     plan.check_timeout = Some(choices.check_timeout);
     let parts = rests_on(&plan, server, &seen.definitions);
-    let rolls = plan.passes.iter().any(|pass| pass.method == Method::Rsu);
-    if rolls && nodes.iter().any(is_written) && nodes.iter().all(sampled_shortly) {
-        facts::watch_all(connector, &mut nodes, WRITES).await;
-        // One burst fills this sample.
-        let patience = if choices.stage == Stage::BeforeRun { CATCH_UP } else { Duration::ZERO };
-        calm(connector, &mut nodes, patience).await;
-        plan.nodes = writers_last(&nodes);
-    }
+    clients::place(connector, settings, &nodes, &mut plan).await;
     plan.seal(parts);
     let tables: Vec<TableName> = named.tables.into_iter().collect();
     waits_for("checking what must hold before a change");
     let mut findings = checked(choices.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
     findings.extend(seen.findings);
+    findings.extend(clients::findings(connector, settings, &plan).await);
     Ok(Planned { plan, findings })
 }
 
@@ -570,26 +566,11 @@ fn profile(server: &NodeFacts) -> ServerProfile {
     profile
 }
 
-/// Whether clients write on a node.
-fn is_written(node: &NodeObservation) -> bool {
-    node.facts.as_ref().is_ok_and(|facts| facts.rates.replicated > 0.0)
-}
-
-/// Whether a node's rates are those of the short sample.
-fn sampled_shortly(node: &NodeObservation) -> bool {
-    node.facts.as_ref().is_ok_and(|facts| facts.rates.seconds < WRITES.as_secs_f64())
-}
-
-/// The nodes in the order of a roll: the node that writes most goes last, so that rows flow from old to new schema for
-/// as long as possible. Those that do not answer come after all others.
-fn writers_last(nodes: &[NodeObservation]) -> Vec<String> {
-    let writes = |node: &NodeObservation| node.facts.as_ref().ok().map(|facts| facts.rates.replicated);
-    by_writes(nodes.iter().map(|node| (node.node.clone(), writes(node))).collect())
-}
-
-fn by_writes(mut nodes: Vec<(String, Option<f64>)>) -> Vec<String> {
-    nodes.sort_by(|(_, one), (_, other)| one.unwrap_or(f64::INFINITY).total_cmp(&other.unwrap_or(f64::INFINITY)));
-    nodes.into_iter().map(|(name, _)| name).collect()
+/// The node that writes least, of those on which the account can make scratch databases.
+fn spare(nodes: &[NodeObservation]) -> String {
+    let load = |facts: &NodeFacts| if check::may_write(facts) { facts.rates.replicated } else { f64::INFINITY };
+    let least = seen_nodes(nodes).min_by(|(_, one), (_, other)| load(one).total_cmp(&load(other)));
+    least.map(|(name, _)| name.to_owned()).unwrap_or_default()
 }
 
 /// What the rows have against each statement, and what they have against a roll of it.
@@ -653,10 +634,15 @@ fn rests_on(plan: &Plan, server: &NodeFacts, definitions: &BTreeMap<TableName, S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::facts::{Unseen, healthy};
 
     #[test]
-    fn a_node_that_does_not_answer_is_the_last_to_be_asked() {
-        let nodes = [("n1", None), ("n2", Some(9.0)), ("n3", Some(0.0))];
-        assert_eq!(by_writes(nodes.map(|(name, writes)| (name.to_owned(), writes)).to_vec()), ["n3", "n2", "n1"]);
+    fn the_node_that_is_asked_answers_takes_scratch_databases_and_writes_least() {
+        let mut nodes = ["n1", "n2", "n3", "n4"].map(healthy);
+        nodes[0].facts = Err(Unseen { why: "down".to_owned(), grant: None });
+        nodes[1].facts.as_mut().unwrap().rates.replicated = 9.0;
+        nodes[2].facts.as_mut().unwrap().globals.insert("read_only".to_owned(), "ON".to_owned());
+        assert_eq!(spare(&nodes), "n4");
+        assert_eq!(spare(&nodes[..3]), "n2");
     }
 }

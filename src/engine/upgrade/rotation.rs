@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::perform::StepNote;
 use super::runner::{BALANCERS, Runner};
-use crate::balancer::{FleetSaved, Rules, Trouble};
+use crate::balancer::{FleetSaved, Trouble};
 use crate::engine::rotation;
 use crate::event::UpgradeEvent;
 use crate::failure::sentence;
@@ -42,7 +42,7 @@ impl Runner<'_> {
         self.touched = true;
         rotation::drain(&self.run, &saved).await.map_err(|error| error.to_string())?;
         self.held = Some(name.to_owned());
-        let rules = Rules::from(&self.settings.policy);
+        let policy = &self.settings.policy;
         // The process list does not show which clients came through a balancer. The balancers count theirs.
         let unlisted = self.run.fleet.consent().is_some();
         let mut session = if unlisted {
@@ -51,7 +51,7 @@ impl Runner<'_> {
         } else {
             Some(self.connector.observer(self.node(name)?).await.map_err(|error| error.to_string())?)
         };
-        let emptied = rotation::wait_until_empty(&self.run, &mut saved, session.as_mut(), Vec::new(), rules).await;
+        let emptied = rotation::wait_until_empty(&self.run, &mut saved, session.as_mut(), Vec::new(), policy).await;
         if let Some(session) = session {
             session.close().await;
         }
@@ -60,7 +60,11 @@ impl Runner<'_> {
             Ok(emptied) => {
                 rotation::report_drained(&self.run, name, begun, &emptied);
             }
-            Err(error) if unlisted && error.trouble == Trouble::Stayed && rules.then == AfterDrainTimeout::CloseAll => {
+            Err(error)
+                if unlisted
+                    && error.trouble == Trouble::Stayed
+                    && policy.after_drain_timeout == AfterDrainTimeout::CloseAll =>
+            {
                 self.hint(name, format!("{error} They will see the server stop: after_drain_timeout is close-all."));
             }
             Err(error) => return Err(error.with_hints()),

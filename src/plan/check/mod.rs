@@ -5,6 +5,7 @@
 
 mod activity;
 mod balancer;
+mod binlog;
 mod blockers;
 mod copy_table;
 mod copy_tool;
@@ -19,8 +20,10 @@ mod pools;
 mod primary;
 mod privileges;
 pub(super) use privileges::lacks;
+pub(crate) use privileges::may_write;
 mod quorum;
 mod reachable;
+mod rejoin;
 mod replicas;
 mod row_image;
 mod serving;
@@ -28,6 +31,7 @@ mod settings;
 mod synced;
 mod versions;
 
+pub(crate) use binlog::NOT_IN_BINLOG;
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
 use serde::{Deserialize, Serialize};
@@ -243,7 +247,9 @@ const CHECKS: &[Check] = &[
     activity::CHECK,
     disk::CHECK,
     replicas::CHECK,
+    rejoin::CHECK,
     privileges::CHECK,
+    binlog::CHECK,
     copy_tool::CHECK,
     copy_table::CHECK,
 ];

@@ -19,13 +19,13 @@ fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         (None, AfterDrainTimeout::Stop) => policy.drain_timeout,
         (None, _) => return,
     };
-    if !input.rolls() {
+    if !input.rolls() || policy.move_pools {
         return;
     }
     let seconds = stays.as_secs().max(1);
     let mut pools: BTreeMap<String, usize> = BTreeMap::new();
     for (_, facts) in input.seen() {
-        for one in facts.idle.iter().filter(|one| one.seconds >= seconds) {
+        for one in facts.idle.iter().filter(|one| one.seconds >= seconds && !policy.ignore_users.contains(&one.user)) {
             *pools.entry(format!("{}@{}", one.user, one.host)).or_default() += 1;
         }
     }

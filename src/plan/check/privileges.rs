@@ -20,7 +20,15 @@ pub(super) const CHECK: Check = Check {
 
 /// What SUPER held before 11.0 (MDEV-29668), and what has had names of its own since 10.5.2 (`privilege.h`).
 const ONCE_SUPER: &[&str] =
-    &["BINLOG ADMIN", "CONNECTION ADMIN", "FEDERATED ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
+    &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "FEDERATED ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
+
+/// Lets an account write on a node with `read_only`. SUPER held it before 10.11.
+const READ_ONLY_ADMIN: &str = "READ_ONLY ADMIN";
+
+/// Whether the account that asked can write on a node.
+pub(crate) fn may_write(facts: &NodeFacts) -> bool {
+    !facts.is_on("read_only") || may(facts, READ_ONLY_ADMIN, &Level::Everything)
+}
 
 /// What is missing on one level: the privileges, the nodes, and why they are needed. They are reported together: a table that is not
 /// there yet takes INSERT only together with CREATE.
@@ -148,11 +156,12 @@ fn add<'a>(list: &mut Vec<&'a str>, item: &'a str) {
 }
 
 /// Whether the account has a privilege on a node of this version.
-fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
-    let by_super = facts.version < ServerVersion::new(11, 0, 0)
-        && ONCE_SUPER.contains(&privilege)
-        && facts.may("SUPER") == Some(true);
-    by_super || facts.may_on(privilege, on)
+pub(super) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
+    let was_super = match privilege {
+        READ_ONLY_ADMIN => facts.version < ServerVersion::new(10, 11, 0),
+        _ => facts.version < ServerVersion::new(11, 0, 0) && ONCE_SUPER.contains(&privilege),
+    };
+    was_super && facts.may("SUPER") == Some(true) || facts.may_on(privilege, on)
 }
 
 /// What the account lacks of a need of its own, with where it lacks it.
@@ -170,14 +179,13 @@ pub(in crate::plan) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
 /// What the run does on a node besides its statements, and why.
 fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
     let mut rights = Vec::new();
-    let on = |name: &str| facts.global(name).is_some_and(|value| ["ON", "1"].contains(&value));
     if input.rolls() {
         rights.push(("SUPER", " A roll switches wsrep_desync."));
-        // A log that a replica reads gets the statement, unless local GTIDs are forbidden (engine::rsu).
-        let forbidden = facts.global("wsrep_mode").is_some_and(|mode| mode.contains("DISALLOW_LOCAL_GTID"));
-        let unread = facts.replicas.as_ref().is_ok_and(Vec::is_empty);
-        if on("log_bin") && (unread || forbidden) {
-            rights.push(("BINLOG ADMIN", " A roll keeps its statements out of the node's binary log."));
+        if facts.is_on("read_only") {
+            rights.push((READ_ONLY_ADMIN, " A roll changes the nodes with read_only too."));
+        }
+        if facts.is_on("log_bin") {
+            rights.push(("BINLOG ADMIN", " A roll chooses what goes into the node's binary log."));
         }
     }
     let rolled = |statement: &&PlannedStatement| statement.method == Method::Rsu;
@@ -191,6 +199,8 @@ fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &
     };
     if closes {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (after_drain_timeout)."));
+    } else if input.plan.policy.move_pools && input.rolls() {
+        rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (move_pools)."));
     }
     rights
 }
@@ -206,8 +216,8 @@ fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
 
 /// Whether something is needed on a node.
 fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
-    // Only the node that a client is connected to asks; in TOI that is the first one of the plan.
-    let asks = statement.method == Method::Rsu || input.plan.nodes.first().is_none_or(|first| first == node);
+    // Only the node that a client is connected to asks; in TOI that is the writer.
+    let asks = statement.method == Method::Rsu || input.plan.first_to_get_it().is_none_or(|first| first == node);
     let logs = || facts.global("log_bin").is_none_or(|value| ["ON", "1"].contains(&value));
     match when {
         When::Always => true,

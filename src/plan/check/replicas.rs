@@ -1,4 +1,4 @@
-//! Replicas that read a node's binary log get a rolled statement when their node has its turn, or not at all.
+//! Replicas that read a node's binary log get a rolled statement when their node has its turn.
 
 use super::{AHEAD, Check, CheckInput, Look, Notes};
 
@@ -24,10 +24,11 @@ fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                         name,
                         format!(
                             "A replica ({}@{}) reads the binary log of node {name}: it gets the statement when that \
-                             node changes, with a GTID that only this node has.",
+                             node changes, in a GTID domain of its own.",
                             replica.user, replica.host
                         ),
-                        "Do not switch the replica to another node before the roll is over.",
+                        "Do not move it to another node during the roll. With slave_parallel_threads it needs \
+                         slave_parallel_mode=minimal meanwhile: else it applies domains side by side.",
                     );
                 }
             }

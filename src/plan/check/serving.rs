@@ -1,11 +1,11 @@
-//! Every node takes clients' writes: a node that refuses them, or that writes without replicating, is in somebody's
-//! hands.
+//! Clients' writes have a node at any time. One that refuses clients, or that writes without replicating, is in somebody's hands.
+//! `read_only` on standbys is normal.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes};
+use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "serving",
-    holds: "Every node accepts and replicates writes.",
+    holds: "Every node accepts clients and replicates their writes.",
     stages: ALWAYS,
     look: Look::Plan(look),
 };
@@ -14,11 +14,29 @@ pub(super) const CHECK: Check = Check {
 const RULES: &[(&str, &[&str], &str)] = &[
     ("wsrep_on", &["ON", "1"], "what is written there stays there"),
     ("wsrep_reject_queries", &["NONE"], "it refuses clients"),
-    ("read_only", &["OFF", "0", "NO"], "it refuses writes"),
     ("innodb_read_only", &["OFF", "0"], "it refuses writes"),
 ];
 
+/// Accepting this code lets a roll switch `read_only` off on one standby, while the writer has its turn.
+const READ_ONLY_LIFTED: &str = "read-only-lifted";
+
+fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if input.seen().next().is_some() && input.seen().all(|(_, facts)| facts.is_on("read_only")) {
+        let saw = "read_only is ON on every node: none takes writes.";
+        return notes.add(Verdict::Failed, None, saw, "Set it to OFF on the writer.");
+    }
+    let Some(writer) = input.plan.writer.as_ref().filter(|_| input.rolls()) else { return };
+    if let Some(standby) = writer.read_only_standby.as_ref().filter(|_| !input.plan.accepts(READ_ONLY_LIFTED)) {
+        notes.fail(
+            standby,
+            format!("Writes go to node {standby} while {} changes, and read_only is ON there.", writer.node),
+            format!("Set it to OFF there. Or add --accept {READ_ONLY_LIFTED}: the run switches it off for that time."),
+        );
+    }
+}
+
 fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    read_only(input, notes);
     for (name, facts) in input.seen() {
         for (global, wanted, means) in RULES {
             // A variable that this server does not have cannot stand in the way.

@@ -26,6 +26,7 @@ fn rolling_plan() -> Plan {
         wanted: Override::Auto,
         accepted: Vec::new(),
         check_timeout: None,
+        writer: None,
         without: Vec::new(),
         rates: None,
         basis: None,

@@ -11,6 +11,9 @@ use crate::plan::Method;
 mod outages;
 mod runs;
 
+/// The node that takes the clients' writes.
+const WRITER: usize = 2;
+
 #[derive(Clone, Debug)]
 struct SimNode {
     serving: bool,
@@ -82,6 +85,10 @@ struct Cluster {
     drains: usize,
     /// The node that the checks before each node were last passed for.
     vetted: Option<usize>,
+    /// The node that the clients of the one writer are on.
+    pool: usize,
+    /// No balancer shows a drain.
+    forgetful: bool,
 }
 
 /// What goes wrong with one action.
@@ -179,6 +186,8 @@ impl Cluster {
             sent: 0,
             drains: 0,
             vetted: None,
+            pool: WRITER,
+            forgetful: false,
         }
     }
 
@@ -240,7 +249,7 @@ impl Cluster {
             complete,
             synced: !node.desync && node.joining == 0,
             desync: node.desync,
-            serving: node.serving,
+            serving: node.serving || self.forgetful,
             remembered: node.remembered,
             busy: node.running.map(|_| "a statement runs.".to_owned()),
             schema: Some(self.print(node)),
@@ -391,7 +400,20 @@ impl Cluster {
                 assert!(again || self.vetted.take() == Some(*node), "a node leaves that nobody has looked at");
                 self.nodes[*node].serving = false;
                 self.nodes[*node].late = false;
+                if self.pool == *node && !refuses {
+                    self.pool = if *node == WRITER { 0 } else { WRITER };
+                }
                 if refuses { fault("sessions stay") } else { Answer::Done }
+            }
+            Action::HandBack { node } if self.pool == *node && refuses => {
+                (self.nodes[*node].serving, self.nodes[*node].remembered) = (false, true);
+                fault("sessions stay")
+            }
+            Action::HandBack { node } => {
+                if self.pool == *node {
+                    self.pool = WRITER;
+                }
+                Answer::Done
             }
             Action::Desync { node } => {
                 assert!(!self.nodes[*node].serving, "desync only out of rotation");
@@ -491,6 +513,7 @@ impl Cluster {
 
     fn home(&self) -> bool {
         !self.copying
+            && self.pool == WRITER
             && !self.old
             && self.nodes.iter().all(|node| node.serving && !node.late && !node.desync && node.running.is_none())
     }
@@ -602,6 +625,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
     RunPlan {
         passes,
         nodes: ["n1", "n2", "n3"].map(str::to_owned).to_vec(),
+        writer: Some(WRITER),
         min_serving: 2,
         patience: Duration::from_secs(5),
     }

@@ -198,3 +198,13 @@ fn a_lost_lease_stops_everything_at_once() {
     assert!(matches!(machine.step(Input::LeaseLost("taken".into()))[..], [Effect::End(_)]));
     assert!(machine.step(Input::Answer(1, Answer::Done)).is_empty());
 }
+
+#[test]
+fn no_step_repeats_without_a_limit() {
+    let shape = [(Method::Rsu, 1, true)];
+    let mut cluster = Cluster { forgetful: true, ..cluster_of(&shape) };
+    let (ending, _) = run(&plan(&shape, true), &mut cluster);
+    assert_eq!(ending.outcome, Outcome::Undone, "{ending:?}");
+    assert!(ending.text.contains("`drain` for node n1 was taken 25 times"), "{ending:?}");
+    assert!(cluster.home() && cluster.drains == 25, "{cluster:?}");
+}

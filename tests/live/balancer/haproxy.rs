@@ -380,7 +380,8 @@ impl Clients for Nobody {
     }
 }
 
-const RULES: Rules = Rules { timeout: Duration::from_secs(3), unused: None, then: AfterDrainTimeout::Stop };
+const RULES: Rules =
+    Rules { timeout: Duration::from_secs(3), unused: None, moves_pools: false, then: AfterDrainTimeout::Stop };
 
 async fn a_stick_table_does_not_bring_sessions_past_a_drain(sandbox: &Sandbox) -> Result<(), Error> {
     let (first, _) = both(sandbox);

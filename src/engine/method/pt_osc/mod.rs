@@ -24,7 +24,7 @@ use crate::engine::clients::DENIED;
 use crate::engine::context::{Context, failed, failed_by};
 use crate::engine::migration_session::NOT_KEPT;
 use crate::engine::nodes::Nodes;
-use crate::engine::triggers::{self, Log};
+use crate::engine::{binlog, triggers};
 use crate::event::Event;
 use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode, shell_word};
 use crate::run::{Answer, Direction, Fault, FaultKind};
@@ -90,7 +90,7 @@ impl<'a> PtOsc<'a> {
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
         let &Self { statement, ref names, .. } = self;
         let there = async {
-            let observer = cx.observer(0).await?;
+            let observer = cx.nodes.writer_observer().await?;
             // The copy was made through another node, and may still be on its way.
             observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             traces(observer, names).await
@@ -161,7 +161,7 @@ impl Source {
         if let Some(why) = against_mode(&sql_mode) {
             return Err(Fault::new(FaultKind::Refused, why));
         }
-        let observer = cx.observer(0).await?;
+        let observer = cx.nodes.writer_observer().await?;
         let mut settings = Settings::of(observer.version()?);
         settings.dialect = settings.dialect.with_sql_mode(&sql_mode);
         let tables = copy.tables(&definition(observer, &names.full(&names.table)).await?, &settings);
@@ -332,6 +332,9 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     }
     // The triggers go first: without the table that they write to, every write of the application would fail.
     let mut dropped = drop_triggers(cx, names, &left).await?;
+    if left.iter().any(|it| it.new) {
+        log_dropped_triggers(cx, names).await?;
+    }
     let mut drops: Vec<String> = Vec::new();
     if left.iter().any(|it| it.new) {
         drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.new)));
@@ -360,6 +363,19 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     Ok(Ok(()))
 }
 
+/// The tool has made its triggers in TOI, so replicas have them. After a swap they go with the old table; else this removes them.
+async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(), ClusterError> {
+    let all = cx.statement(0).and_then(|statement| statement.copy.as_ref()).map(TableCopy::triggers);
+    let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
+    for trigger in all.iter().flatten() {
+        // One of that name that is still there is somebody else's.
+        if triggers::table_of(&mut cx.nodes, writer, &names.database, trigger).await?.is_none() {
+            gone.push((names.database.as_str(), trigger.as_str()));
+        }
+    }
+    binlog::log_dropped(cx, &gone).await
+}
+
 /// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER
 /// IF EXISTS reaches no other node (seen on 10.11.19).
 async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> Result<Vec<String>, ClusterError> {
@@ -367,7 +383,7 @@ async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> 
     for (node, it) in left.iter().enumerate() {
         for trigger in &it.triggers {
             let drop = format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(&names.database), quote_name(trigger));
-            triggers::drop_trigger(cx, node, &names.database, trigger, Log::ForReplicas).await?;
+            triggers::drop_trigger(&mut cx.nodes, node, &names.database, trigger, None).await?;
             if !dropped.contains(&drop) {
                 dropped.push(drop);
             }

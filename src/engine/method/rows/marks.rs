@@ -107,7 +107,7 @@ fn moved(session: &Session) -> ClusterError {
 /// Forgets a statement's progress, so that it starts over.
 pub(in crate::engine) async fn forget_mark(cx: &mut Context<'_>, unit: usize) -> Result<(), ClusterError> {
     let Marks { table, run, .. } = Marks::of(cx, unit).await?;
-    let mut session = cx.nodes.session(0).await?;
+    let mut session = cx.nodes.on_writer().await?;
     session.query(&format!("DELETE FROM {table} WHERE run = {run} AND unit = {unit}")).await?;
     session.close().await;
     Ok(())

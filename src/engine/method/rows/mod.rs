@@ -91,7 +91,7 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>) -> Answer {
 /// Whether rows of the pass may have changed for good.
 async fn has_begun(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> bool {
     let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return true };
-    let Ok(observer) = cx.observer(0).await else { return true };
+    let Ok(observer) = cx.nodes.writer_observer().await else { return true };
     let is_divided = |mark: &Mark| !mark.last.is_empty();
     marks.read(observer).await.map_or(true, |mark| mark.is_some_and(|mark| !is_divided(&mark) || mark.upto.is_some()))
 }

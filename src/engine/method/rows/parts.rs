@@ -30,7 +30,8 @@ struct Trigger {
 async fn triggers(cx: &mut Context<'_>, parts: &Parts) -> Result<Vec<Trigger>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
                             FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
-    let rows = cx.observer(0).await?.query_with(TRIGGERS, (&parts.table.database, &parts.table.table)).await?;
+    let rows =
+        cx.nodes.writer_observer().await?.query_with(TRIGGERS, (&parts.table.database, &parts.table.table)).await?;
     let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
     let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
     all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));

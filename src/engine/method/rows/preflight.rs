@@ -67,5 +67,5 @@ async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> 
     }
     let (database, name, adds) = (&table.database, &table.table, matches!(change.verb, Verb::Insert | Verb::Replace));
     let values = (database, name, crate::plan::GUARD_PREFIX, database, name, database, name, adds);
-    Ok(cx.observer(0).await?.query_with(TRACES, values).await?.is_empty())
+    Ok(cx.nodes.writer_observer().await?.query_with(TRACES, values).await?.is_empty())
 }

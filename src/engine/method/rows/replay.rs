@@ -20,7 +20,7 @@ const BATCH: usize = 100;
 pub(in crate::engine) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
     let records = format!("{}.{WRITTEN_KEYS} WHERE watch = '{}'", cx.run.writer.database(), watch.name);
     let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*) FROM {records}");
-    let count: u64 = cx.observer(0).await?.query(&sql).await?.scalar()?.unwrap_or(0);
+    let count: u64 = cx.nodes.writer_observer().await?.query(&sql).await?.scalar()?.unwrap_or(0);
     let replay = watch.replay.as_ref().filter(|_| count > 0);
     let Some((replay, statement)) = replay.and_then(|replay| Some((replay, cx.plan.statement(replay.statement)?)))
     else {

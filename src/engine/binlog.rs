@@ -1,0 +1,228 @@
+//! A statement that runs node by node stands once in each node's binary log, under the same GTID on all of them.
+//!
+//! Its GTID is in a domain that only this program uses. A number in the cluster's own domain would stop a node that has
+//! `gtid_strict_mode`, and numbers of each node's own would tie a replica to its node.
+
+use serde::{Deserialize, Serialize};
+
+use super::context::Context;
+use super::nodes::Nodes;
+use super::trial::unreplicated;
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::plan::Plan;
+use crate::run::Direction;
+
+/// ER_WRONG_VALUE_FOR_VAR.
+const WRONG_VALUE: u16 = 1231;
+
+/// A GTID of this program's domain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Gtid {
+    domain: u32,
+    server_id: u32,
+    number: u64,
+}
+
+impl Gtid {
+    fn plus(self, count: usize) -> Self {
+        Self { number: self.number + count as u64, ..self }
+    }
+}
+
+/// The GTIDs that are reserved for the statements of one pass, in one direction. They go into the journal before the first is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Reserved {
+    pass: usize,
+    direction: Direction,
+    /// The last GTID before them.
+    after: Gtid,
+    count: usize,
+}
+
+impl Reserved {
+    /// The GTID of the statement at this place of the pass, or of its inverse. Numbers rise in the order in which a node gets them.
+    pub(super) fn of(&self, place: usize) -> Gtid {
+        self.after.plus(match self.direction {
+            Direction::Forward => place + 1,
+            Direction::Back => self.count - place,
+        })
+    }
+
+    fn last(&self) -> Gtid {
+        self.after.plus(self.count)
+    }
+}
+
+/// Reserves GTIDs for a pass, unless it has them. A run that turns round gets new ones: no log goes back.
+pub(super) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
+    if cx.gtids.is_none_or(|gtids| (gtids.pass, gtids.direction) != (pass, direction)) {
+        let count = cx.plan.statements_of(pass).len();
+        cx.gtids = last_used(cx).await?.map(|after| Reserved { pass, direction, after, count });
+    }
+    Ok(())
+}
+
+/// The highest GTID that is used or reserved. `None` where no node has a binary log.
+async fn last_used(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
+    let reserved = cx.gtids.as_ref().map(Reserved::last);
+    let mut logs = Vec::new();
+    for node in 0..cx.nodes.len() {
+        match async { position(cx.nodes.observer(node).await?).await }.await {
+            Ok(log) => logs.extend(log),
+            // A way back must not wait for a node that is away. It has nothing beyond what is reserved.
+            Err(_) if reserved.is_some() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let number = logs.iter().chain(&reserved).map(|gtid| gtid.number).max().unwrap_or(0);
+    Ok(reserved.or(logs.into_iter().min_by_key(|log| log.server_id)).map(|gtid| Gtid { number, ..gtid }))
+}
+
+/// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
+async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
+    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS \
+                       WHERE VARIABLE_NAME = 'WSREP_CLUSTER_STATE_UUID' AND @@GLOBAL.log_bin";
+    let rows = session.query(LOG).await?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    let domain = domain(&row.get::<String>(2)?);
+    Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
+}
+
+/// The domain for a cluster. Two clusters that replicate to each other must not share one, and people choose small numbers.
+fn domain(cluster_uuid: &str) -> u32 {
+    const FIRST: u32 = 1_000_000_000;
+    let digits = cluster_uuid.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+    FIRST + digits.unwrap_or(0) % FIRST
+}
+
+/// The number that a position such as `0-1-57,7-1-2` has in a domain.
+fn number_in(position: &str, domain: u32) -> u64 {
+    let of_domain = position.split(',').find_map(|gtid| gtid.trim().strip_prefix(&format!("{domain}-")));
+    of_domain.and_then(|rest| rest.split_once('-')?.1.parse().ok()).unwrap_or(0)
+}
+
+/// The next statement of the session goes into the binary log under this GTID. One that is sent a second time stays out of it.
+pub(super) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
+    let Some(now) = position(session).await? else { return Ok(()) };
+    if now.number >= gtid.number {
+        return leave_out(session).await;
+    }
+    if now.server_id != gtid.server_id {
+        match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
+            // `wsrep_gtid_mode` forbids it. The plan has said so.
+            Err(error) if error.code() == Some(WRONG_VALUE) => {}
+            set => drop(set?),
+        }
+    }
+    // An ALTER in two phases would take a second number. Strict mode checks a number against the domain that was set before.
+    let Gtid { domain, number, .. } = gtid;
+    let sql = format!(
+        "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
+         gtid_seq_no = {number}"
+    );
+    session.query_all(&sql).await.map(drop)
+}
+
+/// What the session does from now on stays out of the binary log.
+pub(super) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
+    session.query("SET SESSION sql_log_bin = 0").await.map(drop)
+}
+
+/// Whether the account may run statements outside of replication on every node, and choose their GTIDs.
+pub(super) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
+    for node in &nodes.all {
+        let tried = async {
+            let mut session = unreplicated(&nodes.connector, node).await?;
+            session.query(NOTHING).await?;
+            if position(&mut session).await?.is_some() {
+                session.query("SET SESSION gtid_domain_id = @@gtid_domain_id").await?;
+            }
+            session.close().await;
+            Ok::<_, ClusterError>(())
+        };
+        match tried.await {
+            Err(error) if error.is_denied() || error.is_read_only() => return Ok(false),
+            tried => tried?,
+        }
+    }
+    Ok(true)
+}
+
+/// A statement that is logged and changes nothing, on any server.
+const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
+
+/// Writes into every log that these triggers are gone. They were dropped on each node, outside of the log.
+pub(super) async fn log_dropped(cx: &mut Context<'_>, triggers: &[(&str, &str)]) -> Result<(), ClusterError> {
+    let drop = |(database, name): &(&str, &str)| {
+        format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(database), quote_name(name))
+    };
+    log_everywhere(cx, &triggers.iter().map(drop).collect::<Vec<_>>()).await
+}
+
+async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(), ClusterError> {
+    let Some(after) = last_used(cx).await? else { return Ok(()) };
+    // Without the privileges triggers are made and dropped in TOI, which logs both.
+    if !may_run_locally(&cx.nodes).await? {
+        return Ok(());
+    }
+    for node in &cx.nodes.all {
+        let mut session = unreplicated(&cx.nodes.connector, node).await?;
+        for (place, sql) in statements.iter().enumerate() {
+            log_next(&mut session, after.plus(place + 1)).await?;
+            session.query(sql).await?;
+        }
+        session.close().await;
+    }
+    Ok(())
+}
+
+/// At the end of a run: brings all logs to one position, also where some nodes got statements and their inverses and others neither.
+///
+/// The run's own triggers were never logged. But a backup from the middle of the run holds them, so their end is.
+pub(super) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let triggers = own_triggers(cx.plan);
+    if !triggers.is_empty() {
+        return log_dropped(cx, &triggers).await;
+    }
+    let mut numbers = Vec::new();
+    for node in (0..cx.nodes.len()).filter(|_| cx.gtids.is_some()) {
+        numbers.extend(position(cx.nodes.observer(node).await?).await?.map(|log| log.number));
+    }
+    numbers.dedup();
+    if numbers.len() > 1 { log_everywhere(cx, &[NOTHING.to_owned()]).await } else { Ok(()) }
+}
+
+/// The triggers of guards, shadow columns and watches, by database and name.
+fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
+    let mut all = Vec::new();
+    for statement in &plan.statements {
+        all.extend(statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
+        all.extend(statement.new_column.iter().flat_map(|change| &change.triggers));
+        all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
+    }
+    let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_read_by_its_domain() {
+        let ours = domain("c4f1a2b3-0000-11f0-8000-000000000000");
+        assert_ne!(ours, domain("c4f1a2b4-0000-11f0-8000-000000000000"));
+        assert_eq!(number_in(&format!("0-1-57,{ours}-2-9,1{ours}-1-3"), ours), 9);
+        assert_eq!((number_in("", ours), number_in("0-1-57", ours)), (0, 0));
+    }
+
+    #[test]
+    fn numbers_rise_on_the_way_back_too() {
+        let after = Gtid { domain: 7, server_id: 1, number: 10 };
+        let forward = Reserved { pass: 0, direction: Direction::Forward, after, count: 2 };
+        let back = Reserved { direction: Direction::Back, after: forward.last(), ..forward };
+        assert_eq!([forward.of(0), forward.of(1), back.of(1), back.of(0)].map(|gtid| gtid.number), [11, 12, 13, 14]);
+    }
+}

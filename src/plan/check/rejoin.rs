@@ -1,0 +1,34 @@
+//! A node that restarts during a conversion window has lost `slave_type_conversions`. It applies what it has missed before anybody
+//! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
+
+use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use crate::plan::Method;
+
+pub(super) const CHECK: Check = Check {
+    name: "rejoin",
+    holds: "A node that restarts during the run can join again.",
+    stages: AHEAD,
+    look: Look::Plan(look),
+};
+
+fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let rolled = input.plan.statements.iter().filter(|statement| statement.method == Method::Rsu);
+    let is_set = |setting: &str| {
+        let has = |there: &str| setting.split(',').all(|word| there.split(',').any(|one| one == word));
+        input.seen().all(|(_, facts)| facts.global("slave_type_conversions").is_some_and(has))
+    };
+    let mut windows =
+        rolled.filter_map(|statement| Some((statement.index, &statement.conversion_window.as_ref()?.setting)));
+    if let Some((index, setting)) = windows.find(|(_, setting)| !is_set(setting)) {
+        notes.add(
+            Verdict::Warned,
+            None,
+            format!(
+                "A node that restarts while statement {index} rolls is voted out: it lacks slave_type_conversions."
+            ),
+            format!(
+                "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends."
+            ),
+        );
+    }
+}

@@ -1,0 +1,111 @@
+//! Which node the clients write to, and what follows for a roll: the order of the nodes, and what a person must know before it.
+
+use super::check::{Finding, Verdict};
+use super::facts::{NodeObservation, seen_node, seen_nodes};
+use super::{AfterDrainTimeout, Plan, Writer};
+
+/// How a load balancer chooses the one node that takes writes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Failover {
+    /// The node that gets them now.
+    pub active: String,
+    /// The nodes in the order in which it prefers them, each with its sessions. Empty where it takes care of the way back itself.
+    pub ranking: Vec<(String, u64)>,
+}
+
+/// The writer by what a balancer says, or else by `read_only`. `pinned`: no balancer moves sessions by itself.
+pub(crate) fn writer(nodes: &[NodeObservation], failover: Option<&Failover>, pinned: bool) -> Option<Writer> {
+    let is_read_only = |name: &str| seen_node(nodes, name).is_some_and(|facts| facts.is_on("read_only"));
+    let names = || seen_nodes(nodes).map(|(name, _)| name);
+    let node = match failover.filter(|failover| !is_read_only(&failover.active)) {
+        Some(failover) => failover.active.as_str(),
+        None if names().any(is_read_only) => names().find(|name| !is_read_only(name))?,
+        None => return None,
+    };
+    let ranked = failover.iter().flat_map(|failover| &failover.ranking).map(|(name, _)| name.as_str());
+    let standby = ranked.chain(names().filter(|name| !is_read_only(name))).chain(names()).find(|name| *name != node);
+    let read_only_standby = standby.filter(|name| is_read_only(name)).map(ToOwned::to_owned);
+    Some(Writer { node: node.to_owned(), pinned, read_only_standby })
+}
+
+/// The nodes in the order of a roll. The writer goes last: so it moves only twice, and rows flow from the old schema to the new one
+/// for as long as possible.
+pub(crate) fn roll_order(nodes: &[NodeObservation], writer: Option<&Writer>) -> Vec<String> {
+    let mut order: Vec<&NodeObservation> = nodes.iter().collect();
+    order.sort_by_key(|node| (node.facts.is_err(), writer.is_some_and(|writer| writer.node == node.node)));
+    order.into_iter().map(|node| node.node.clone()).collect()
+}
+
+/// What solves it when pooled connections do not leave a node.
+pub(crate) const MOVE_POOLS: &str =
+    "Set move_pools = true under [policy]: a drain then closes each connection between two transactions.";
+
+/// What a roll means for the clients of the one writer. `busy` names its connections that are in use and stay.
+pub(crate) fn moves(plan: &Plan, busy: Option<&str>) -> Option<Finding> {
+    let (node, policy) = (&plan.writer.as_ref().filter(|writer| writer.pinned)?.node, &plan.policy);
+    let finding = |verdict, saw: String, advice| Finding {
+        node: Some(node.clone()),
+        ..Finding::new("writer", verdict, saw, advice)
+    };
+    let moves =
+        format!("Node {node} is the only writer. Its clients move to a standby during its turn, and back after it.");
+    let seconds = policy.drain_timeout.as_secs();
+    Some(match busy.filter(|_| !policy.move_pools) {
+        None if policy.move_pools => finding(Verdict::Passed, format!("{moves} Each move takes about a second."), ""),
+        None => finding(Verdict::Passed, moves, ""),
+        Some(busy) => {
+            let then = match policy.after_drain_timeout {
+                AfterDrainTimeout::Stop => {
+                    format!(" If they stay for {seconds} s, the run is refused before it begins.")
+                }
+                _ => String::new(),
+            };
+            let saw = format!(
+                "{moves} These connections are in use, and may belong to a pool: {busy}. Until they have left, two nodes \
+                 take writes and transactions fail with error 1213.{then}"
+            );
+            finding(Verdict::Warned, saw, MOVE_POOLS)
+        }
+    })
+}
+
+/// A node has clients that no configured balancer counts. `write`: they are at work, and the node has no others.
+pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
+    let verdict = if write && !plan.accepts("no-balancer") { Verdict::Failed } else { Verdict::Warned };
+    let saw = format!(
+        "{count} client connection(s) of node {node} bypass every configured load balancer, so a drain does not keep them \
+         away. Its clients are {who}."
+    );
+    let advice = "Add their balancer as a [[balancer]], or name the users in [policy] ignore_users. If you move them yourself, \
+                  add --accept no-balancer.";
+    Finding { node: Some(node.to_owned()), ..Finding::new("bypass", verdict, saw, advice) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::facts::healthy;
+
+    #[test]
+    fn the_writer_goes_last_and_a_standby_with_read_only_is_named() {
+        let failover = |ranking: [&str; 3]| Failover {
+            active: ranking[0].to_owned(),
+            ranking: ranking.map(|name| (name.to_owned(), 0)).to_vec(),
+        };
+        for (read_only, failover, order, standby) in [
+            ("", None, "n1 n2 n3", None),
+            ("", Some(failover(["n2", "n1", "n3"])), "n1 n3 n2", None),
+            ("n2 n3", None, "n2 n3 n1", Some("n2")),
+            ("n2", None, "n2 n3 n1", None),
+            ("n3", Some(failover(["n1", "n3", "n2"])), "n2 n3 n1", Some("n3")),
+        ] {
+            let mut nodes = ["n1", "n2", "n3"].map(healthy);
+            for node in nodes.iter_mut().filter(|node| read_only.contains(&node.node)) {
+                node.facts.as_mut().unwrap().globals.insert("read_only".to_owned(), "ON".to_owned());
+            }
+            let writer = writer(&nodes, failover.as_ref(), true);
+            assert_eq!(roll_order(&nodes, writer.as_ref()).join(" "), order, "{read_only}");
+            assert_eq!(writer.and_then(|writer| writer.read_only_standby).as_deref(), standby, "{read_only}");
+        }
+    }
+}
