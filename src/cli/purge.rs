@@ -7,9 +7,10 @@ use super::restore::{named, own_request, unseen};
 use super::run_view::{RunFormat, RunView};
 use super::{Global, output};
 use crate::cluster::Connector;
-use crate::config::ConnectionArgs;
+use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::{Kept, moment, purged};
 use crate::engine::kept::kept;
+use crate::engine::planner::Planned;
 use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
@@ -24,11 +25,15 @@ use crate::run::Ending;
 Examples:
   schema purge --dry-run
   schema purge --yes
+  schema purge --leftovers
   schema purge app.users.email")]
 pub(super) struct Args {
     /// Only these, also before their time: DB.TABLE or DB.TABLE.COLUMN, as `schema restore` lists them.
     #[arg(value_name = "NAME")]
     names: Vec<String>,
+    /// Remove what runs have left and no open run needs: guard triggers, shadow columns, copies. `schema status` names them.
+    #[arg(long, conflicts_with = "names")]
+    leftovers: bool,
     /// Print the plan, and stop before the first change.
     #[arg(long)]
     dry_run: bool,
@@ -71,6 +76,9 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
     };
     let connector = Connector::open(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
+    if args.leftovers {
+        return purge_leftovers(args, &connector, &mut settings, global, view).await;
+    }
     let all = kept(&connector).await.map_err(unseen)?;
     let wanted: Vec<Kept> = if args.names.is_empty() {
         let now = jiff::Timestamp::now();
@@ -102,7 +110,36 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         request.texts.retain(|text| !refused.contains(&text.name));
         planned = planner::plan(&connector, &settings, &request).await?;
     }
+    carry_out(planned, args, &connector, &settings, global, view).await
+}
+
+async fn purge_leftovers(
+    args: &Args,
+    connector: &Connector,
+    settings: &mut Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Purged, Failure> {
+    let leftovers = engine::leftovers(connector, settings).await;
+    if leftovers.is_empty() {
+        return Ok(Purged::Idle("Nothing is left over.".to_owned()));
+    }
+    let texts = leftovers.iter().map(|one| Text::new("leftovers", one.drop_statement())).collect();
+    let mut request = own_request(settings, texts);
+    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
+    let planned = planner::plan(connector, settings, &request).await?;
+    carry_out(planned, args, connector, settings, global, view).await
+}
+
+async fn carry_out(
+    planned: Planned,
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Purged, Failure> {
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
-    let ending = run_planned(planned, &options, &connector, &settings, global, view).await?;
+    let ending = run_planned(planned, &options, connector, settings, global, view).await?;
     Ok(ending.map_or_else(|| Purged::Idle("This was a dry run: nothing was changed.".to_owned()), Purged::Ran))
 }

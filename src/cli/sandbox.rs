@@ -14,7 +14,7 @@ use super::output::{Format, human_only, note, print};
 use super::settings::look_only;
 use crate::engine::Signals;
 use crate::failure::{ExitCode, Failure};
-use crate::sandbox::{Error, Options, Place, Sandbox, UpEvent, running};
+use crate::sandbox::{Error, Options, Place, Sandbox, Shape, UpEvent, running};
 
 /// A throwaway Galera cluster behind HAProxy on this machine.
 ///
@@ -82,6 +82,9 @@ struct Up {
     /// InnoDB's buffer pool of each node in MiB.
     #[arg(long, value_name = "MIB", default_value_t = 128, value_parser = clap::value_parser!(u32).range(8..))]
     buffer_pool: u32,
+    /// Run it as some sites do; may be repeated.
+    #[arg(long, value_enum, value_name = "SHAPE", value_delimiter = ',')]
+    shape: Vec<Shape>,
 }
 
 /// Ends a sandbox's processes and removes everything about it.
@@ -153,6 +156,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 async fn up(args: Up, global: &Global) -> Result<ExitCode, Failure> {
     let place = args.which.place()?;
     let options = Options {
+        shapes: args.shape,
         nodes: args.nodes,
         server_dir: args.server_dir,
         buffer_pool_mb: args.buffer_pool,

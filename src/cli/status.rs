@@ -12,8 +12,8 @@ use crate::cluster::facts::{Tables, observe_all, tables};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::kept::kept;
-use crate::engine::open_run;
 use crate::engine::twin::clean;
+use crate::engine::{leftovers, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
 use crate::plan::facts::Unseen;
@@ -79,11 +79,12 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 /// Looks at everything that is configured.
 pub(super) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
-    let (nodes, balancers, run, kept, ()) = tokio::join!(
+    let (nodes, balancers, run, kept, leftovers, ()) = tokio::join!(
         observe_all(connector, SAMPLE),
         balancers(&fleet),
         open_run(connector, settings),
         kept(connector),
+        leftovers(connector, settings),
         clean(connector)
     );
     let unseen = |error: ClusterError| Unseen {
@@ -91,7 +92,7 @@ pub(super) async fn observed(connector: &Connector, settings: &Settings) -> Resu
         grant: error.grant().map(ToOwned::to_owned),
     };
     let (run, kept) = (run.map_err(unseen), kept.map_err(unseen));
-    Ok(Status { nodes, balancers, run, kept, at: jiff::Timestamp::now() })
+    Ok(Status { nodes, balancers, run, kept, leftovers, at: jiff::Timestamp::now() })
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

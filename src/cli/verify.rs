@@ -5,8 +5,8 @@ use super::{Global, block_on, output, screen};
 use crate::cluster::facts::glance_all;
 use crate::cluster::{Agreement, Connector, agreement};
 use crate::config::ConnectionArgs;
-use crate::engine::open_run;
 use crate::engine::twin::clean;
+use crate::engine::{leftovers, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::report;
@@ -52,10 +52,11 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
     block_on(async {
         let connector = Connector::open(&settings).await?;
-        let (agreement, run, nodes, ()) = tokio::join!(
+        let (agreement, run, nodes, leftovers, ()) = tokio::join!(
             agreement(&connector, &scope),
             open_run(&connector, &settings),
             glance_all(&connector),
+            leftovers(&connector, &settings),
             clean(&connector)
         );
         let Agreement { snapshots, mut missing, mut comparison } = agreement;
@@ -82,9 +83,9 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
         let style = screen::of_stdout();
         match args.format {
-            Format::Json => output::print_json(&report::verify::json(&comparison, &missing, &run))?,
-            Format::Human if global.quiet && code == ExitCode::Done && !is_left(&run) => {}
-            Format::Human => output::print(&report::verify::human(&comparison, &missing, &run, style))?,
+            Format::Json => output::print_json(&report::verify::json(&comparison, &missing, &run, &leftovers))?,
+            Format::Human if global.quiet && code == ExitCode::Done && !is_left(&run) && leftovers.is_empty() => {}
+            Format::Human => output::print(&report::verify::human(&comparison, &missing, &run, &leftovers, style))?,
         }
         Ok(code)
     })

@@ -14,6 +14,7 @@ use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
 use crate::run::OpenRun;
+use crate::verify::Leftover;
 
 /// Everything that was seen at one moment.
 #[derive(Clone, Debug)]
@@ -26,6 +27,8 @@ pub struct Status {
     pub run: Seen<Option<OpenRun>>,
     /// What was dropped and is kept; the reason where no node answered.
     pub kept: Seen<Vec<Kept>>,
+    /// What runs have left, and no open run needs.
+    pub leftovers: Vec<Leftover>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -76,6 +79,7 @@ impl Status {
         for balancer in &self.balancers {
             self.beside_balancer(balancer, &mut found);
         }
+        found.extend(Leftover::sentence(&self.leftovers));
         if matches!(self.run, Ok(None)) {
             for (name, facts) in self.seen() {
                 if facts.desync_count > 0 {
@@ -299,6 +303,9 @@ fn state(facts: &NodeFacts, style: Style) -> String {
     } else if facts.desync_count > 0 && facts.state == NodeState::Synced {
         text.push_str(", desync");
     }
+    if facts.is_on("read_only") {
+        text.push_str(", read_only");
+    }
     if facts.ready && facts.state == NodeState::Synced { style.good(&text) } else { style.warn(&text) }
 }
 
@@ -331,6 +338,7 @@ pub fn json(status: &Status) -> Value {
         "run": status.run.as_ref().ok().and_then(Option::as_ref).map(OpenRun::json),
         "journal_error": status.run.as_ref().err().map(|why| &why.why),
         "kept": status.kept.as_ref().ok().map(|kept| super::kept::json(kept)),
+        "leftovers": status.leftovers,
         "contradictions": status.contradictions(),
     })
 }

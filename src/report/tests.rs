@@ -91,6 +91,7 @@ fn the_status_of_a_cluster() {
         balancers: vec![balancer],
         run: Ok(None),
         kept: Ok(Vec::new()),
+        leftovers: Vec::new(),
         at: "2026-11-30T09:00:00Z".parse().unwrap(),
     };
     insta::assert_snapshot!(status::human(&status, PAGE));

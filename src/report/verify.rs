@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Style;
 use super::style::count;
 use crate::run::OpenRun;
-use crate::verify::{Comparison, Difference};
+use crate::verify::{Comparison, Difference, Leftover};
 
 /// The answer for people. `missing` are nodes that could not be asked, and why; `run` is the run that is open, or why that
 /// could not be seen.
@@ -15,6 +15,7 @@ pub fn human(
     comparison: &Comparison,
     missing: &[(String, String)],
     run: &Result<Option<OpenRun>, String>,
+    leftovers: &[Leftover],
     style: Style,
 ) -> String {
     let mut out = String::new();
@@ -39,6 +40,9 @@ pub fn human(
     }
     for (node, why) in missing {
         let _ = writeln!(out, "{} node {node}: {why}", style.warn("not seen:"));
+    }
+    if let Some(leftovers) = Leftover::sentence(leftovers) {
+        let _ = writeln!(out, "{} {leftovers}", style.warn("!"));
     }
     let nodes = comparison.nodes.join(", ");
     let objects = comparison.objects;
@@ -97,7 +101,12 @@ fn describe(out: &mut String, difference: &Difference, style: Style) {
 }
 
 /// The answer for programs.
-pub fn json(comparison: &Comparison, missing: &[(String, String)], run: &Result<Option<OpenRun>, String>) -> Value {
+pub fn json(
+    comparison: &Comparison,
+    missing: &[(String, String)],
+    run: &Result<Option<OpenRun>, String>,
+    leftovers: &[Leftover],
+) -> Value {
     json!({
         "v": 1,
         "converged": comparison.is_converged() && missing.is_empty(),
@@ -113,6 +122,7 @@ pub fn json(comparison: &Comparison, missing: &[(String, String)], run: &Result<
             .collect::<Vec<_>>(),
         "missing": missing.iter().map(|(node, why)| json!({"node": node, "why": why})).collect::<Vec<_>>(),
         "run": run.as_ref().ok().and_then(Option::as_ref).map(OpenRun::json),
+        "leftovers": leftovers,
         "journal_error": run.as_ref().err(),
     })
 }

@@ -33,6 +33,9 @@ pub enum Check {
 pub struct HaproxyOptions {
     /// The backends, each with all nodes and a frontend of its own.
     pub backends: Vec<String>,
+    /// The first node gets all clients, and the others are backups.
+    #[serde(default)]
+    pub one_writer: bool,
     /// How it checks the nodes.
     pub check: Check,
     /// End the sessions of a node that fails its check (`on-marked-down shutdown-sessions`).
@@ -49,6 +52,7 @@ impl Default for HaproxyOptions {
     fn default() -> Self {
         Self {
             backends: vec!["galera".into()],
+            one_writer: false,
             check: Check::Login,
             shutdown_sessions_when_down: false,
             server_state_file: false,
@@ -315,12 +319,13 @@ backend {backend}
             let down = if self.options.shutdown_sessions_when_down { " on-marked-down shutdown-sessions" } else { "" };
             // A node's return waits for the first check of it.
             let _ = writeln!(text, "    default-server inter 200ms fall 2 rise 1{down}");
-            for node in nodes {
+            for (number, node) in nodes.iter().enumerate() {
+                let backup = if self.options.one_writer && number > 0 { " backup" } else { "" };
                 let at = match self.options.check {
                     Check::Http => format!(" port {}", node.check_port()),
                     _ => String::new(),
                 };
-                let _ = writeln!(text, "    server {} {} check{at}", node.name(), node.address());
+                let _ = writeln!(text, "    server {} {} check{at}{backup}", node.name(), node.address());
             }
         }
         text

@@ -18,6 +18,7 @@ mod ports;
 mod process;
 mod scoped;
 mod server;
+mod shape;
 mod up;
 pub mod workload;
 
@@ -29,4 +30,5 @@ pub(crate) use place::default_base;
 pub use place::{Place, running};
 pub use scoped::{Scoped, down_all_on_signal, down_all_scoped};
 pub(crate) use server::{DEBIAN_PACKAGES, missing_packages};
+pub use shape::Shape;
 pub use up::{Options, Sandbox, UpEvent};

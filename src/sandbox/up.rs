@@ -14,6 +14,7 @@ use super::node::{Membership, Node, NodePorts, login};
 use super::place::Place;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
+use super::shape::{self, Shape};
 use super::{files, ports};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.
@@ -28,6 +29,8 @@ pub struct Options {
     pub server_dir: Option<PathBuf>,
     /// InnoDB's buffer pool of each node in MiB.
     pub buffer_pool_mb: u32,
+    /// How it differs from the usual one.
+    pub shapes: Vec<Shape>,
     /// Lines for the `[mariadbd]` section of every node.
     pub extra_my_cnf: String,
     /// One entry for each HAProxy.
@@ -40,6 +43,7 @@ impl Default for Options {
             nodes: 3,
             server_dir: None,
             buffer_pool_mb: 128,
+            shapes: Vec::new(),
             extra_my_cnf: String::new(),
             haproxies: vec![HaproxyOptions::default()],
         }
@@ -394,8 +398,11 @@ fn claim(dir: &Path) -> Result<bool> {
 /// Decides on ports and folders.
 fn lay_out(place: &Place, options: &Options, id: &str, run_as: &RunAs) -> Result<(Vec<Node>, Vec<Haproxy>)> {
     const PER_NODE: usize = 5;
+    let mut balancers =
+        if options.shapes.contains(&Shape::NoBalancer) { Vec::new() } else { options.haproxies.clone() };
+    balancers.iter_mut().for_each(|haproxy| haproxy.one_writer |= shape::has_one_writer(&options.shapes));
     let node_ports = usize::from(options.nodes) * PER_NODE;
-    let haproxy_ports: usize = options.haproxies.iter().map(|haproxy| haproxy.backends.len() + 1).sum();
+    let haproxy_ports: usize = balancers.iter().map(|haproxy| haproxy.backends.len() + 1).sum();
     let all = ports::reserve(id, &place.dir, node_ports + haproxy_ports)?;
     let (for_nodes, mut for_haproxies) = all.split_at(node_ports);
     let for_nodes: Vec<NodePorts> = for_nodes
@@ -417,11 +424,13 @@ fn lay_out(place: &Place, options: &Options, id: &str, run_as: &RunAs) -> Result
         .map(|(index, ports)| {
             let name = format!("n{}", index + 1);
             let dir = place.dir.join(&name);
-            Node { name, dir, ports, server_dir: options.server_dir.clone(), cluster: cluster.clone() }
+            let extra_my_cnf = shape::my_cnf(&options.shapes, index + 1) + &options.extra_my_cnf;
+            let cluster = Membership { extra_my_cnf, ..cluster.clone() };
+            Node { name, dir, ports, server_dir: options.server_dir.clone(), cluster }
         })
         .collect();
     let mut haproxies = Vec::new();
-    for (index, haproxy) in options.haproxies.iter().enumerate() {
+    for (index, haproxy) in balancers.iter().enumerate() {
         let (mine, rest) = for_haproxies.split_at(haproxy.backends.len() + 1);
         for_haproxies = rest;
         let name = if index == 0 { "haproxy".to_owned() } else { format!("haproxy{}", index + 1) };

@@ -6,12 +6,14 @@
 
 mod compare;
 mod definition;
+mod leftover;
 mod repair;
 mod scope;
 mod table;
 
 pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
+pub use leftover::Leftover;
 pub use scope::Scope;
 pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES};
 pub(crate) use table::is_sequence;

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use galera_schema::sandbox::workload::{Ledger, Profile, Window, Workload, fill, prepare};
-use galera_schema::sandbox::{Node, Sandbox};
+use galera_schema::sandbox::{Node, Sandbox, Shape};
 use libtest_mimic::{Completion, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -28,8 +28,10 @@ use tokio::task::JoinHandle;
 use self::votes::Votes;
 use crate::referee::snapshot::Snapshot;
 use crate::resume::quick_config;
-use crate::running::{assert_all_home, assert_equal, cluster};
+use crate::running::{assert_all_home, assert_equal};
 use crate::servers::note;
+use crate::sites::clients::agent;
+use crate::sites::site;
 use crate::support::{Ran, block_on, program, schema_with, trial, until};
 
 /// Three clusters take turns with the seeds, because a round mostly waits.
@@ -64,6 +66,19 @@ impl Dice {
         number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (number ^ (number >> 31)) % limit
     }
+}
+
+/// The shape of the cluster for a seed. Neighbours share one, so that a cluster serves more than one round.
+fn shapes(seed: u64) -> &'static [Shape] {
+    const ALL: [&[Shape]; 6] = [
+        &[],
+        &[Shape::OneWriter, Shape::OneGtidDomain],
+        &[Shape::NoGtidMode],
+        &[Shape::ReadOnlyStandbys],
+        &[Shape::LowerCaseNames],
+        &[Shape::NoBinlog],
+    ];
+    ALL[(seed / 6) as usize % ALL.len()]
 }
 
 /// A change, and the words by which it shows in the table's definition.
@@ -184,8 +199,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
     if wanted == 1 && lane > 0 {
         return Ok(Completion::ignored_with("one cluster is enough for one fault"));
     }
-    let mut sandbox = cluster().await;
-    let mut votes = Votes::from_now(&sandbox);
+    let mut kept = None;
     let goes_on = || SURVIVED.load(Ordering::Relaxed) < wanted && !FAILED.load(Ordering::Relaxed);
     while goes_on() && started.elapsed() < until {
         // Each from a seed of its own, so that one alone can be run again.
@@ -197,6 +211,14 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             format!("{why}\nAgain: tests/chaos 1 {seed}")
         };
         let begun = Instant::now();
+        let (mut sandbox, mut votes) = match kept.take().filter(|(of, ..)| *of == shapes(seed)) {
+            Some((_, sandbox, votes)) => (sandbox, votes),
+            None => {
+                let sandbox = site(shapes(seed)).await;
+                let votes = Votes::from_now(&sandbox);
+                (sandbox, votes)
+            }
+        };
         let mut workload = set_up(&sandbox).await;
         if let Some(vote) = votes.since_last_look().first() {
             return Err(failed(format!("Before the migration began: {vote}")));
@@ -205,16 +227,17 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             note(&format!("chaos: seed {seed} was set up a second time: {why}"));
             // One that is not healthy is replaced.
             drop(sandbox);
-            sandbox = cluster().await;
+            sandbox = site(shapes(seed)).await;
             votes = Votes::from_now(&sandbox);
             workload = set_up(&sandbox).await;
         }
         let workload = workload.map_err(failed)?;
+        let _exporter = agent(&sandbox, "exporter", "PROCESS, SELECT").await;
         let config = quick_config(&sandbox);
         let mut round = Round {
             sandbox: &sandbox,
             config: config.path(),
-            story: format!("seed {seed}: "),
+            story: format!("seed {seed} {:?}: ", shapes(seed)),
             struck: 0,
             healed: 0,
             alone: wanted == 1,
@@ -230,6 +253,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
         let survived = SURVIVED.fetch_add(round.struck, Ordering::Relaxed) + round.struck;
         eprintln!("chaos {survived} {:.1} s  {}", begun.elapsed().as_secs_f64(), round.story);
         lived.map_err(|why| failed(format!("{}\n{why}", round.story)))?;
+        kept = Some((shapes(seed), sandbox, votes));
     }
     eprintln!("chaos: {} faults in {:.0} s", SURVIVED.load(Ordering::Relaxed), started.elapsed().as_secs_f64());
     Ok(Completion::Completed)
@@ -279,7 +303,7 @@ impl<'a> Round<'a> {
         self.tell(format!("{} ({})", migration.statements.join("; "), migration.method));
         self.converts = migration.converts;
 
-        let mut arguments = vec!["apply", "--yes", "--method", migration.method];
+        let mut arguments = vec!["apply", "--yes", "--accept", "read-only-lifted", "--method", migration.method];
         arguments.extend(migration.statements.iter().flat_map(|sql| ["-e", sql]));
         let mut said = String::new();
         let done = loop {
@@ -535,6 +559,13 @@ impl<'a> Round<'a> {
         if !matches!(serde_json::from_str::<serde_json::Value>(&status.stdout).unwrap()["run"], serde_json::Value::Null)
         {
             return Err(format!("a run is still open:\n{}", status.stdout));
+        }
+        let lifted = "select variable_value from information_schema.global_variables where variable_name = 'read_only'";
+        for node in &self.sandbox.nodes()[1..] {
+            let is_standby = std::fs::read_to_string(node.my_cnf()).unwrap().contains("read_only = ON");
+            if is_standby && node.value(lifted).await.map_err(|error| error.to_string())?.as_deref() != Some("ON") {
+                return Err(format!("read_only has stayed off on {}", node.name()));
+            }
         }
         let first = Snapshot::take(&self.sandbox.nodes()[0], DATABASE, &[]).await.map_err(|error| error.to_string())?;
         for node in &self.sandbox.nodes()[1..] {

@@ -49,6 +49,7 @@ mod running;
 mod sandbox;
 #[path = "../servers.rs"]
 mod servers;
+mod sites;
 mod support;
 mod triggers;
 mod twin;
@@ -67,6 +68,7 @@ fn areas() -> Vec<Trial> {
         upgrade::tests(),
         uses::tests(),
         compat::tests(),
+        sites::tests(),
         referee::tests(),
         faults::tests(),
         conversion::tests(),

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
-use galera_schema::sandbox::{Options, Sandbox, Scoped};
+use galera_schema::sandbox::{Options, Sandbox, Scoped, Shape};
 use serde::{Deserialize, Serialize};
 
 use crate::load::Loaded;
@@ -92,7 +92,7 @@ pub async fn run(args: &Args, grown: &mut Growth) {
 }
 
 async fn quiet(nodes: u8) -> Scoped {
-    Scoped::up("bench", &Options { nodes, ..Options::default() }).await.unwrap()
+    Scoped::up("bench", &Options { nodes, shapes: vec![Shape::NoBinlog], ..Options::default() }).await.unwrap()
 }
 
 /// A few classes under load, by the tool and in plain TOI.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use galera_schema::sandbox::workload::{Profile, Workload, fill, prepare};
-use galera_schema::sandbox::{Options, Scoped};
+use galera_schema::sandbox::{Options, Scoped, Shape};
 
 /// Bytes that one row of the filled table takes, with its index: measured, 100,000 rows are 20.5 MB.
 pub const ROW_BYTES: u64 = 205;
@@ -32,7 +32,7 @@ impl Loaded {
 
 /// A cluster with so many rows in `app.orders`, to which no client comes yet.
 pub async fn filled(name: &str, nodes: u8, rows: u64, clients: u32) -> Scoped {
-    let options = Options { nodes, buffer_pool_mb: 256, ..Options::default() };
+    let options = Options { nodes, buffer_pool_mb: 256, shapes: vec![Shape::NoBinlog], ..Options::default() };
     let sandbox = Scoped::up(name, &options).await.unwrap();
     eprintln!("{nodes} nodes, filling {rows} rows");
     prepare(&sandbox, "app", clients).await.unwrap();

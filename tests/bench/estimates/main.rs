@@ -22,7 +22,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use galera_schema::sandbox::{Node, Options, Sandbox, Scoped, down_all_on_signal};
+use galera_schema::sandbox::{Node, Options, Sandbox, Scoped, Shape, down_all_on_signal};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use result::{Measured, median, summary};
@@ -75,7 +75,7 @@ fn main() {
 }
 
 async fn run(args: &Args) -> Vec<Measured> {
-    let options = Options { buffer_pool_mb: args.buffer_pool, ..Options::default() };
+    let options = Options { buffer_pool_mb: args.buffer_pool, shapes: vec![Shape::NoBinlog], ..Options::default() };
     let sandbox = Scoped::up("estimates", &options).await.unwrap();
     let first = &sandbox.nodes()[0];
     first.execute("CREATE DATABASE app").await.unwrap();

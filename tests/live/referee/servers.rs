@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use galera_schema::sandbox::{Node, Options, Scoped};
+use galera_schema::sandbox::{Node, Options, Scoped, Shape};
 use galera_schema::sql::quote_name;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -83,7 +83,8 @@ const NO_ZONES: &str = "DELETE FROM time_zone WHERE time_zone_id = 900; \
 
 /// A sandbox of one node, started again without the provider.
 pub async fn without_galera() -> Scoped {
-    let options = Options { nodes: 1, haproxies: Vec::new(), server_dir: other_server(), ..Options::default() };
+    let shapes = vec![Shape::NoBalancer, Shape::NoBinlog];
+    let options = Options { nodes: 1, shapes, server_dir: other_server(), ..Options::default() };
     let sandbox = Scoped::up("plain", &options).await.unwrap();
     let node = &sandbox.nodes()[0];
     node.stop().await.unwrap();

@@ -1,0 +1,57 @@
+//! What a run makes for its own work, and nothing needs once no run is open. A restore from the middle of a run brings such things.
+
+use serde::Serialize;
+
+use crate::sql::{TableName, quote_name};
+
+/// One such thing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Leftover {
+    /// A guard, or a trigger of a shadow column, a watch or a copy. These are removed first: they may write to the others.
+    Trigger {
+        /// Its database.
+        database: String,
+        /// Its name.
+        name: String,
+    },
+    /// A shadow column.
+    Column {
+        /// Its table.
+        #[serde(flatten)]
+        table: TableName,
+        /// Its name.
+        name: String,
+    },
+    /// A table of a guard, or the copy of a table.
+    Table(TableName),
+}
+
+impl Leftover {
+    /// The statement that removes it.
+    pub fn drop_statement(&self) -> String {
+        match self {
+            Self::Trigger { database, name } => {
+                format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(database), quote_name(name))
+            }
+            Self::Column { table, name } => format!("ALTER TABLE {} DROP COLUMN {}", table.quoted(), quote_name(name)),
+            Self::Table(table) => format!("DROP TABLE IF EXISTS {}", table.quoted()),
+        }
+    }
+
+    /// All of them in a sentence, with what to do; `None` where there are none.
+    pub fn sentence(all: &[Self]) -> Option<String> {
+        let name = |one: &Self| match one {
+            Self::Trigger { database, name } => format!("trigger {database}.{name}"),
+            Self::Column { table, name } => format!("column {table}.{name}"),
+            Self::Table(table) => format!("table {table}"),
+        };
+        let names: Vec<String> = all.iter().map(name).collect();
+        (!all.is_empty()).then(|| {
+            format!(
+                "Left over from a run, and no run is open: {}. `schema purge --leftovers` removes them.",
+                names.join(", ")
+            )
+        })
+    }
+}

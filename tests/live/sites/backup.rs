@@ -1,0 +1,115 @@
+//! Servers without Galera that live on a node's binary log: a restore from dump and log, and replicas.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use galera_schema::sandbox::{Node, Sandbox, Scoped};
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
+use tokio::process::Command;
+
+use crate::referee::servers::without_galera;
+use crate::referee::snapshot::Snapshot;
+use crate::support::until;
+
+/// A server that began with a dump of a node.
+pub struct Copy {
+    server: Scoped,
+    /// The file and the offset of the node's log up to which it is restored.
+    restored: (String, String),
+}
+
+async fn run(program: &str, node: &Node, arguments: &[&str], input: &[u8]) -> Vec<u8> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, input).unwrap();
+    let mut command = Command::new(program);
+    command.args(arguments).env("MYSQL_HOME", node.client_home()).stdin(Stdio::from(file.reopen().unwrap()));
+    let output = command.output().await.unwrap();
+    assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
+/// The application and the journal, with the position in the log.
+pub async fn dump(node: &Node) -> String {
+    node.execute("CREATE DATABASE IF NOT EXISTS galera_schema").await.unwrap();
+    dump_as_it_is(node).await
+}
+
+pub async fn dump_as_it_is(node: &Node) -> String {
+    let arguments = ["--single-transaction", "--master-data=2", "--gtid", "--databases", "app", "galera_schema"];
+    String::from_utf8(run("mariadb-dump", node, &arguments, b"").await).unwrap()
+}
+
+fn between<'a>(text: &'a str, before: &str, after: char) -> &'a str {
+    text.split_once(before).and_then(|(_, rest)| rest.split(after).next()).unwrap_or_else(|| panic!("no {before}"))
+}
+
+impl Copy {
+    pub async fn of(dump: &str, server_id: u32) -> Self {
+        let server = without_galera().await;
+        let node = &server.nodes()[0];
+        run("mariadb", node, &[], dump.as_bytes()).await;
+        let position = between(dump, "gtid_slave_pos='", '\'');
+        let set = format!(
+            "SET GLOBAL server_id = {server_id}, gtid_strict_mode = ON; SET GLOBAL gtid_slave_pos = '{position}'"
+        );
+        node.execute(&set).await.unwrap();
+        let restored =
+            (between(dump, "MASTER_LOG_FILE='", '\'').to_owned(), between(dump, "MASTER_LOG_POS=", ';').to_owned());
+        Self { server, restored }
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.server.nodes()[0]
+    }
+
+    /// Replays what the node has logged since, with `mariadb-binlog`.
+    pub async fn roll_forward(&mut self, source: &Node) {
+        let mut conn = source.connect().await.unwrap();
+        conn.query_drop("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await.unwrap();
+        let now: Row = conn.query_first("SHOW MASTER STATUS").await.unwrap().unwrap();
+        let (file, end): (String, String) = (now.get(0).unwrap(), now.get(1).unwrap());
+        conn.disconnect().await.unwrap();
+        assert_eq!(file, self.restored.0, "the log has gone on in another file");
+        let (from, to) = (format!("--start-position={}", self.restored.1), format!("--stop-position={end}"));
+        let log = source.data_dir().join(&file);
+        let events = run("mariadb-binlog", source, &["--no-defaults", &from, &to, log.to_str().unwrap()], b"").await;
+        run("mariadb", self.node(), &["--binary-mode"], &events).await;
+        self.restored = (file, end);
+    }
+
+    /// Becomes a replica of a node, by GTID.
+    pub async fn follow(&self, sandbox: &Sandbox, source: &Node) {
+        let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
+        let sql = format!(
+            "STOP SLAVE; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'schema', \
+             MASTER_PASSWORD = '{}', MASTER_USE_GTID = slave_pos; START SLAVE",
+            source.port(),
+            password.trim()
+        );
+        self.node().execute(&sql).await.unwrap();
+    }
+
+    /// Waits until it has what the node has logged, a new write included. Fails with the error that stops it.
+    pub async fn catch_up(&self, source: &Node) {
+        source.execute("UPDATE app.accounts SET balance = balance + 1 WHERE client = 0").await.unwrap();
+        let position = source.value("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
+        until("the replica has caught up", Duration::from_secs(120), async || {
+            let mut conn = self.node().connect().await.unwrap();
+            let status: Row = conn.query_first("SHOW SLAVE STATUS").await.unwrap().unwrap();
+            conn.disconnect().await.unwrap();
+            for column in ["Last_IO_Error", "Last_SQL_Error"] {
+                assert_eq!(status.get::<String, _>(column).unwrap(), "", "following {}", source.name());
+            }
+            self.node().value(&format!("SELECT MASTER_GTID_WAIT('{position}', 0.2)")).await.unwrap().as_deref()
+                == Some("0")
+        })
+        .await;
+    }
+
+    /// It has the node's definitions, triggers and rows.
+    pub async fn assert_equal(&self, source: &Node, what: &str) {
+        let (own, of_node) = (Snapshot::take(self.node(), "app", &[]).await, Snapshot::take(source, "app", &[]).await);
+        assert_eq!(own.unwrap().unlike(&of_node.unwrap()), Vec::<String>::new(), "{what}");
+    }
+}

@@ -1,0 +1,195 @@
+//! Each method on each shape, under load.
+
+use std::time::Duration;
+
+use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
+use galera_schema::sandbox::{Sandbox, Shape};
+use libtest_mimic::Trial;
+
+use super::clients::{Pool, agent};
+use super::{Outcome, config, events, schema, site};
+use crate::referee::snapshot::Snapshot;
+use crate::running::assert_all_home;
+use crate::support::{trial, until};
+
+const ROWS: u64 = 3_000;
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("sites::each_method_with_one_writer_a_pool_and_an_exporter", one_writer),
+        trial("sites::each_method_with_read_only_standbys", read_only_standbys),
+        trial("sites::each_method_with_lower_case_names", lower_case_names),
+        trial("sites::each_method_without_a_balancer_or_a_binlog", no_balancer),
+    ]
+}
+
+/// A change, and how it is made to take a method.
+pub struct Change {
+    /// Only this method prints it.
+    sign: &'static str,
+    policy: &'static str,
+    method: &'static str,
+    pub sql: &'static str,
+}
+
+const fn change(sign: &'static str, method: &'static str, sql: &'static str) -> Change {
+    Change { sign, policy: "", method, sql }
+}
+
+/// Names have capitals where a server with lower-case names takes them.
+pub const CHANGES: [Change; 8] = [
+    change("toi_sent", "toi", "ALTER TABLE App.Orders ADD paid INT"),
+    change("rows_started", "auto", "UPDATE App.Orders SET paid = 100"),
+    change("rsu_proven", "rsu", "CREATE INDEX placed ON App.Orders (placed); CREATE INDEX note ON App.Orders (note)"),
+    change("window_opened", "rsu", "ALTER TABLE App.Orders MODIFY customer BIGINT UNSIGNED NOT NULL"),
+    Change {
+        policy: "max_stall = '1ms'\nforbid = ['rsu', 'pt-osc']",
+        ..change(
+            "galera_schema_new_",
+            "auto",
+            "ALTER TABLE App.Kinds MODIFY kind ENUM('draft', 'open', 'paid') NOT NULL",
+        )
+    },
+    change("\"copy\":true", "pt-osc", "ALTER TABLE App.Orders ADD sent INT, FORCE"),
+    change("toi_sent", "auto", "CREATE TRIGGER App.Stamp BEFORE INSERT ON App.Orders FOR EACH ROW SET NEW.sent = 0"),
+    change(
+        "toi_sent",
+        "auto",
+        "DROP TRIGGER App.Stamp; CREATE TRIGGER App.Mark BEFORE UPDATE ON App.Kinds FOR EACH ROW DO 0",
+    ),
+];
+
+/// How a site differs, as far as a run must know.
+#[derive(Default)]
+pub struct Terms {
+    pub policy: &'static str,
+    pub accept: Option<&'static str>,
+    pub capitals: bool,
+    pub without_load: bool,
+}
+
+pub async fn tables(sandbox: &Sandbox) -> Outcome {
+    prepare(sandbox, "app", 4).await?;
+    let kinds = "CREATE TABLE kinds (id INT PRIMARY KEY, kind ENUM('open', 'paid') NOT NULL); \
+                 INSERT INTO kinds SELECT seq, 1 + seq % 2 FROM seq_1_to_6000; ANALYZE TABLE kinds";
+    sandbox.nodes()[0].execute_in("app", kinds).await?;
+    Ok(fill(sandbox, "app", ROWS, |_| ()).await?)
+}
+
+/// Clients that renew their connections soon. Each load adds orders of its own.
+pub async fn load(sandbox: &Sandbox) -> Workload {
+    sandbox.nodes()[0]
+        .execute(&format!("DELETE FROM app.orders WHERE id > {ROWS}; DELETE FROM app.ledger"))
+        .await
+        .unwrap();
+    let renew = (Duration::from_millis(200), Duration::from_millis(400));
+    let profile = Profile { clients: 4, pace: Duration::from_millis(50), renew, rows: ROWS, ..Profile::default() };
+    let workload = Workload::start(sandbox.app_opts().unwrap(), profile).unwrap();
+    more_writes(&workload).await;
+    workload
+}
+
+pub async fn more_writes(workload: &Workload) {
+    let from = workload.now();
+    let writes = async || workload.figures(Window { from, to: workload.now() }).writes >= 10;
+    until("the application writes", Duration::from_secs(60), writes).await;
+}
+
+impl Change {
+    /// Runs it under load. All nodes end alike, with every acknowledged write. Gives the node that got row changes.
+    pub async fn run(&self, sandbox: &Sandbox, terms: &Terms) -> Option<String> {
+        let mut sql = self.sql.to_owned();
+        for name in ["App.", "Orders", "Kinds"].into_iter().filter(|_| !terms.capitals) {
+            sql = sql.replace(name, &name.to_lowercase());
+        }
+        let mut arguments = vec!["apply", "--yes", "--format", "ndjson", "--method", self.method, "-e", &sql];
+        arguments.extend(terms.accept.iter().flat_map(|code| ["--accept", code]));
+        let workload = if terms.without_load { None } else { Some(load(sandbox).await) };
+        let config = config(sandbox, &format!("{}\n{}", self.policy, terms.policy));
+        let ran = schema(&config, &arguments).await.expect_code(0);
+        assert!(ran.stdout.contains(self.sign), "{sql}: no {}\n{}", self.sign, ran.stdout);
+        if let Some(workload) = workload {
+            more_writes(&workload).await;
+            let (_, ledger) = workload.stop();
+            for node in sandbox.nodes() {
+                assert!(
+                    ledger.check(node, "app").await.unwrap().lost.is_empty(),
+                    "{sql}: writes are lost on {}",
+                    node.name()
+                );
+            }
+        }
+        let started = events(&ran).into_iter().find(|event| event["kind"] == "rows_started");
+        started.map(|event| event["node"].as_str().unwrap().to_owned())
+    }
+}
+
+/// All nodes serve and hold the same, and nothing of a run is left.
+pub async fn ends_well(sandbox: &Sandbox) -> Outcome {
+    if sandbox.haproxy().is_some() {
+        assert_all_home(sandbox).await;
+    }
+    let first = Snapshot::take(&sandbox.nodes()[0], "app", &[]).await?;
+    for node in &sandbox.nodes()[1..] {
+        assert_eq!(Snapshot::take(node, "app", &[]).await?.unlike(&first), Vec::<String>::new(), "{}", node.name());
+    }
+    let verified = schema(&sandbox.schema_toml(), &["verify", "--format", "json"]).await.expect_code(0);
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&verified.stdout)?["leftovers"], serde_json::json!([]));
+    Ok(())
+}
+
+async fn each_method(sandbox: &Sandbox, terms: &Terms) -> Vec<String> {
+    let mut got_rows = Vec::new();
+    for change in &CHANGES {
+        got_rows.extend(change.run(sandbox, terms).await);
+    }
+    got_rows
+}
+
+async fn one_writer() -> Outcome {
+    let sandbox = site(&[Shape::OneWriter]).await;
+    tables(&sandbox).await?;
+    let _exporter = agent(&sandbox, "exporter", "PROCESS, SELECT, BINLOG MONITOR").await;
+    let pool = Pool::start(&sandbox, Duration::from_millis(200)).await;
+    let got_rows = each_method(&sandbox, &Terms { policy: "move_pools = true", ..Terms::default() }).await;
+    assert!(!got_rows.is_empty() && got_rows.iter().all(|node| node == "n1"), "{got_rows:?}");
+    let all = pool.more(24).await;
+    assert!(all.iter().rev().take(24).all(|one| one.outcome.as_deref() == Ok("n1")), "{all:?}");
+    drop(pool);
+    ends_well(&sandbox).await
+}
+
+async fn read_only_standbys() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let roll = ["apply", "--yes", "--method", "rsu", "-e", "CREATE INDEX total ON app.orders (total)"];
+    super::says(&schema(&config(&sandbox, ""), &roll).await.expect_code(3), "--accept read-only-lifted");
+    let got_rows = each_method(&sandbox, &Terms { accept: Some("read-only-lifted"), ..Terms::default() }).await;
+    assert!(got_rows.iter().all(|node| node == "n1"), "{got_rows:?}");
+    for (node, read_only) in sandbox.nodes().iter().zip(["OFF", "ON", "ON"]) {
+        let value = "SELECT variable_value FROM information_schema.global_variables WHERE variable_name = 'read_only'";
+        assert_eq!(node.value(value).await?.as_deref(), Some(read_only), "{}", node.name());
+    }
+    ends_well(&sandbox).await
+}
+
+async fn lower_case_names() -> Outcome {
+    let sandbox = site(&[Shape::LowerCaseNames]).await;
+    tables(&sandbox).await?;
+    each_method(&sandbox, &Terms { capitals: true, ..Terms::default() }).await;
+    let in_default =
+        ["apply", "--yes", "--method", "rsu", "--database", "APP", "-e", "ALTER TABLE KINDS MODIFY id BIGINT"];
+    let planned =
+        schema(&config(&sandbox, ""), &[&in_default[..], &["--dry-run", "--accept", "single-writer"]].concat()).await;
+    super::says(&planned, "app.kinds");
+    sandbox.nodes()[0].execute("UPDATE app.orders SET customer = 5000000000 WHERE id = 1").await?;
+    ends_well(&sandbox).await
+}
+
+async fn no_balancer() -> Outcome {
+    let sandbox = site(&[Shape::NoBalancer, Shape::NoBinlog]).await;
+    tables(&sandbox).await?;
+    // Nobody would move clients off the nodes.
+    each_method(&sandbox, &Terms { accept: Some("no-balancer"), without_load: true, ..Terms::default() }).await;
+    ends_well(&sandbox).await
+}

@@ -1,0 +1,133 @@
+//! Settings of the servers that change what a run may do, and what runs leave.
+
+use galera_schema::sandbox::{Sandbox, Shape};
+use libtest_mimic::Trial;
+
+use super::methods::{CHANGES, Terms, ends_well, tables};
+use super::{Outcome, config, says, schema, site};
+use crate::referee::servers::mariadb;
+use crate::support::trial;
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("sites::the_plan_knows_what_wsrep_mode_refuses", wsrep_mode),
+        trial("sites::each_method_under_the_limits_of_a_site", limits),
+        trial("sites::leftovers_are_named_and_purged", leftovers),
+        trial("sites::an_account_without_read_only_admin_needs_only_the_writer", only_the_writer),
+    ]
+}
+
+async fn set_everywhere(sandbox: &Sandbox, settings: &str) {
+    for node in sandbox.nodes() {
+        node.execute(&format!("SET GLOBAL {settings}")).await.unwrap();
+    }
+}
+
+/// The server is the referee.
+async fn wsrep_mode() -> Outcome {
+    let sandbox = site(&[]).await;
+    let (first, config) = (&sandbox.nodes()[0], config(&sandbox, ""));
+    first
+        .execute("CREATE DATABASE app; USE app; CREATE TABLE t (a INT PRIMARY KEY); CREATE TABLE keyless (a INT)")
+        .await?;
+    first.execute_in("app", "CREATE TABLE old (a INT PRIMARY KEY) ENGINE=MyISAM").await?;
+    set_everywhere(&sandbox, "wsrep_mode = 'STRICT_REPLICATION,REQUIRED_PRIMARY_KEY'").await;
+    for (sql, mode) in [
+        ("CREATE TABLE n (a INT)", Some("REQUIRED_PRIMARY_KEY")),
+        ("CREATE TABLE n (a INT NOT NULL UNIQUE)", Some("REQUIRED_PRIMARY_KEY")),
+        ("CREATE TABLE n LIKE t", Some("REQUIRED_PRIMARY_KEY")),
+        ("CREATE TABLE n (a INT PRIMARY KEY) ENGINE=MyISAM", Some("STRICT_REPLICATION")),
+        ("ALTER TABLE t ENGINE=Aria", Some("STRICT_REPLICATION")),
+        ("ALTER TABLE old ADD b INT", Some("STRICT_REPLICATION")),
+        ("DROP TABLE old", Some("STRICT_REPLICATION")),
+        ("CREATE TABLE n (a INT, PRIMARY KEY (a))", None),
+        ("ALTER TABLE keyless ADD b INT", None),
+        ("ALTER TABLE old ENGINE=InnoDB", None),
+    ] {
+        let planned =
+            schema(&config, &["plan", "--database", "app", "-e", sql]).await.expect_code(i32::from(mode.is_some()));
+        mode.inspect(|mode| says(&planned, mode));
+        assert_eq!(mariadb(first, sql).await?.stderr.contains("ERROR 4165"), mode.is_some(), "{sql}");
+    }
+    set_everywhere(&sandbox, "wsrep_mode = 'BF_ABORT_MARIABACKUP'").await;
+    let add = ["apply", "--yes", "-e", "ALTER TABLE app.t ADD c INT"];
+    says(&schema(&config, &add).await.expect_code(4), "BF_ABORT_MARIABACKUP");
+    first.execute("INSTALL SONAME 'metadata_lock_info'").await?;
+    for node in sandbox.nodes() {
+        node.value("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+    }
+    schema(&config, &add).await.expect_code(0);
+    Ok(())
+}
+
+async fn limits() -> Outcome {
+    let sandbox = site(&[]).await;
+    tables(&sandbox).await?;
+    let limits = "wsrep_max_ws_rows = 200, innodb_snapshot_isolation = ON, wsrep_mode = 'DISALLOW_LOCAL_GTID'";
+    set_everywhere(&sandbox, limits).await;
+    for change in &CHANGES[..2] {
+        change.run(&sandbox, &Terms::default()).await;
+    }
+    // The test's own clients would not survive these.
+    set_everywhere(&sandbox, "sql_safe_updates = 1, completion_type = 'RELEASE'").await;
+    for change in &CHANGES[1..] {
+        change.run(&sandbox, &Terms { without_load: true, ..Terms::default() }).await;
+    }
+    set_everywhere(&sandbox, "sql_safe_updates = 0, completion_type = DEFAULT").await;
+    ends_well(&sandbox).await
+}
+
+async fn leftovers() -> Outcome {
+    let sandbox = site(&[]).await;
+    tables(&sandbox).await?;
+    let (nodes, config) = (sandbox.nodes(), config(&sandbox, ""));
+    let guard = "SET wsrep_on = OFF, sql_log_bin = 0; CREATE TRIGGER app.galera_schema_guard_0a_1 BEFORE INSERT ON app.kinds \
+                 FOR EACH ROW SIGNAL SQLSTATE '45000'";
+    nodes[2].execute(guard).await?;
+    nodes[0].execute("ALTER TABLE app.kinds ADD galera_schema_new_1 INT INVISIBLE").await?;
+    // No run has these digits, so it is somebody's own table.
+    nodes[0].execute("CREATE TABLE app._kinds_abc123_old (a INT PRIMARY KEY)").await?;
+    for command in ["status", "verify"] {
+        let ran = schema(&config, &[command]).await.expect_code(0);
+        says(
+            &ran,
+            "trigger app.galera_schema_guard_0a_1, column app.kinds.galera_schema_new_1. `schema purge --leftovers`",
+        );
+    }
+    schema(&config, &["purge", "--leftovers", "--yes"]).await.expect_code(0);
+    nodes[2].execute("INSERT INTO app.kinds VALUES (0, 'open'); INSERT INTO app._kinds_abc123_old VALUES (1)").await?;
+    ends_well(&sandbox).await
+}
+
+async fn only_the_writer() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let account = "CREATE USER dba@'%' IDENTIFIED BY 'dba'; GRANT ALL ON *.* TO dba@'%'; REVOKE READ_ONLY ADMIN ON *.* FROM dba@'%'";
+    sandbox.nodes()[0].execute(account).await?;
+    let (file, password) = (config(&sandbox, "max_stall = '1h'"), sandbox.dir().join("dba"));
+    std::fs::write(&password, "dba")?;
+    let mut text: toml::Table = std::fs::read_to_string(&file)?.parse()?;
+    text["cluster"]["nodes"].as_array_mut().unwrap().reverse();
+    text["cluster"]["user"] = "dba".into();
+    text["cluster"]["password_file"] = password.to_str().unwrap().into();
+    std::fs::write(&file, text.to_string())?;
+    let sql = "ALTER TABLE app.kinds ADD n INT; UPDATE app.kinds SET n = 1; ALTER TABLE app.kinds MODIFY n INT NOT NULL; \
+               CREATE TRIGGER app.one BEFORE INSERT ON app.kinds FOR EACH ROW SET NEW.n = 1";
+    schema(&file, &["apply", "--yes", "-e", sql]).await.expect_code(0);
+    let by_tool = [
+        "migrate",
+        "--",
+        "mariadb",
+        "-h{host}",
+        "-P{port}",
+        "-udba",
+        "-pdba",
+        "-e",
+        "DELETE FROM app.kinds WHERE id = 1",
+    ];
+    schema(&file, &by_tool).await.expect_code(0);
+    let roll =
+        ["apply", "--yes", "--method", "rsu", "--accept", "read-only-lifted", "-e", "CREATE INDEX n ON app.kinds (n)"];
+    says(&schema(&file, &roll).await.expect_code(4), "READ_ONLY ADMIN");
+    ends_well(&sandbox).await
+}
