@@ -7,6 +7,7 @@ use super::facts::{TableFacts, TableName};
 use super::{Draft, Part, beyond_reading};
 use crate::ddl::Lost;
 use crate::ddl::ast::Kind;
+use crate::sql::tokens;
 
 /// Leaves to the run what the drafts ask of tables that statements before them write, and what today's rows cannot show.
 pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName, TableFacts>) {
@@ -15,7 +16,9 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
         if draft.is_valid_change() {
             let met = &mut draft.rows_met;
             let is_written = met.reads.iter().any(|table| written.holds(table, facts));
-            met.today.take_if(|_| is_written);
+            if is_written && !written.leaves_alone(&met.reads, &met.redefined) {
+                met.today = None;
+            }
             let mut late = if is_written { met.questions.clone() } else { Vec::new() };
             draft.data_checks.retain(|check| {
                 let then = met.questions.iter().filter(|then| then.what == check.what);
@@ -42,6 +45,10 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
 struct Written {
     /// In lower case.
     tables: BTreeSet<String>,
+    /// Those of them that were written by anything but an UPDATE.
+    not_only_updated: BTreeSet<String>,
+    /// Every name in the UPDATEs, in lower case.
+    updated_names: BTreeSet<String>,
     /// Something has run that may write anywhere: a trigger, a routine, a view.
     any: bool,
     /// A foreign key leads to a table of which nothing is known, and from there maybe to any table that has a parent.
@@ -61,13 +68,26 @@ impl Written {
         self.any || self.any_child && is_child || self.tables.contains(&key(table))
     }
 
+    /// Whether only UPDATEs of other columns have written these tables. Today's values then show which method can convert them.
+    fn leaves_alone(&self, tables: &[TableName], columns: &[String]) -> bool {
+        !self.any
+            && !tables.iter().any(|table| self.not_only_updated.contains(&key(table)))
+            && !columns.iter().any(|column| self.updated_names.contains(column))
+    }
+
     fn follow(&mut self, draft: &Draft, facts: &BTreeMap<TableName, TableFacts>) {
         match draft.part {
             Part::Rows => {
                 // Its names are unknown where it could not be read.
                 self.any |= draft.names.is_empty() || draft.kind == Kind::Call || calls(draft);
+                // A list of rows may be a whole dump, and is no UPDATE.
+                let sql = if draft.lists { "" } else { &draft.sql };
+                let words = tokens(sql, draft.dialect);
+                let is_update = words.first().is_some_and(|verb| verb.is_word(sql, "UPDATE"));
+                let names = words.iter().filter(|word| is_update && word.is_name());
+                self.updated_names.extend(names.map(|name| name.unquoted(sql, draft.dialect).to_lowercase()));
                 for table in &draft.names {
-                    self.write(table, facts);
+                    self.write(table, is_update, facts);
                 }
             }
             Part::Session => self.any |= calls(draft),
@@ -92,6 +112,7 @@ impl Written {
             || moves && names().any(|name| self.tables.contains(&name))
         {
             self.tables.extend(names());
+            self.not_only_updated.extend(names());
         }
         if moves || matches!(draft.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
             self.rewired.extend(names());
@@ -106,12 +127,13 @@ impl Written {
     }
 
     /// A write, and where foreign keys may carry it.
-    fn write(&mut self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) {
+    fn write(&mut self, table: &TableName, is_update: bool, facts: &BTreeMap<TableName, TableFacts>) {
         self.any |= facts.get(table).is_some_and(|facts| !facts.triggers.is_empty() || facts.kind.contains("VIEW"));
         let (mut reached, mut seen) = (vec![table], BTreeSet::new());
         while let Some(next) = reached.pop() {
             self.any |= self.rewired.contains(&key(next));
             self.tables.insert(key(next));
+            self.not_only_updated.extend((!is_update || next != table).then(|| key(next)));
             match facts.get(next) {
                 Some(facts) if seen.insert(next) => reached.extend(&facts.referred_by),
                 None => self.any_child |= next != table,

@@ -20,6 +20,8 @@ pub struct RowsMet {
     pub(in crate::plan) reads: Vec<TableName>,
     /// It gives columns other values, in a way that no question to today's rows follows.
     pub(in crate::plan) converts: bool,
+    /// The columns whose definition it changes, in lower case.
+    pub(in crate::plan) redefined: Vec<String>,
     /// Its table as it meets it, where the columns that it changes have their names, types and values of today then.
     pub(crate) today: Option<Arc<Table>>,
 }
@@ -73,6 +75,7 @@ impl RowsMet {
             questions: asked.map(LateCheck::from).collect(),
             reads,
             converts,
+            redefined: redefined.iter().map(|(old, _)| old.name.to_lowercase()).collect(),
             today: applied.before.clone().filter(|_| as_today),
         }
     }
