@@ -145,8 +145,9 @@ impl Proof {
             return Next::Look(EVERY_EMPTY);
         }
         let Some(late) = now.checked_sub(self.rules.timeout) else { return self.close_unused(now, clients) };
-        let grace = self.rules.timeout.max(LAST_CALL);
         let then = self.rules.then;
+        // What is closed at the last call needs time to go.
+        let grace = self.rules.timeout.max(if then == AfterDrainTimeout::CloseAll { LAST_CALL * 2 } else { LAST_CALL });
         let over = if then == AfterDrainTimeout::Stop { Some(late) } else { late.checked_sub(grace) };
         if let Some(over) = over {
             // The balancers still hold their half of the most recently closed connections.
@@ -419,6 +420,14 @@ mod tests {
         assert_eq!(proof.look(at(6000), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
         assert_eq!(proof.look(at(8900), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
         assert_eq!(proof.look(at(9000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
+    }
+
+    #[test]
+    fn close_all_closes_after_a_short_timeout_too() {
+        let mut proof = proof(AfterDrainTimeout::CloseAll);
+        proof.rules.timeout = at(1000);
+        let worker = client(2, "Query", 8);
+        assert_eq!(proof.look(at(4000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
     }
 
     #[test]

@@ -128,6 +128,20 @@ pub(super) async fn leave_out(session: &mut Session) -> Result<(), ClusterError>
     session.query("SET SESSION sql_log_bin = 0").await.map(drop)
 }
 
+/// Whether a statement in RSU can be logged on this node. That takes a privilege, and `wsrep_mode` may forbid it.
+pub(super) async fn takes_rsu(session: &mut Session) -> Result<bool, ClusterError> {
+    // A server before 10.6 has no wsrep_mode.
+    const FORBIDDEN: &str =
+        "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_mode' AND Value LIKE '%DISALLOW_LOCAL_GTID%'";
+    match session.query(CHOOSE_GTID).await {
+        Err(error) if error.is_denied() => Ok(false),
+        chosen => Ok(chosen.and(session.query(FORBIDDEN).await)?.is_empty()),
+    }
+}
+
+/// Needs the privilege to choose a GTID, and changes nothing.
+const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
+
 /// Whether the account may run statements outside of replication on every node, and choose their GTIDs.
 pub(super) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
     for node in &nodes.all {
@@ -135,7 +149,7 @@ pub(super) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError>
             let mut session = unreplicated(&nodes.connector, node).await?;
             session.query(NOTHING).await?;
             if position(&mut session).await?.is_some() {
-                session.query("SET SESSION gtid_domain_id = @@gtid_domain_id").await?;
+                session.query(CHOOSE_GTID).await?;
             }
             session.close().await;
             Ok::<_, ClusterError>(())

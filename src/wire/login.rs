@@ -249,6 +249,18 @@ mod tests {
         assert!(narrow(&mut [0xFF, 0x10, 4, b'T']).is_none(), "too many connections");
     }
 
+    #[tokio::test]
+    async fn a_password_that_is_known_needs_no_word_of_the_client() {
+        let ((client, gone), (node, far)) = (tokio::io::duplex(64), tokio::io::duplex(64));
+        let mut far = Wire::new(far);
+        far.send(&[packets(2, KNOWN), packets(3, &[0])].concat()).await.unwrap();
+        // Whoever waits for this client reads the end of its stream.
+        let (_hears, mut says) = tokio::io::split(gone);
+        tokio::io::AsyncWriteExt::shutdown(&mut says).await.unwrap();
+        let accepted = converse(&mut Wire::new(client), &mut Wire::new(node), 0, false).await;
+        assert!(matches!(accepted, Ok(Ok(true))));
+    }
+
     #[test]
     fn a_client_that_demands_what_cannot_be_relayed_is_reported() {
         let login = |flags: u32| [&flags.to_le_bytes()[..], &[0; 28]].concat();

@@ -525,6 +525,14 @@ mod tests {
     }
 
     #[test]
+    fn every_certificate_of_a_file_counts() {
+        let pem = |text: &str| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64(text));
+        let found = certificates((pem("root") + &pem("intermediate")).as_bytes()).unwrap();
+        assert_eq!(found.iter().map(Certificate::der).collect::<Vec<_>>(), [&b"root"[..], b"intermediate"]);
+        assert!(certificates(b"no PEM").is_err());
+    }
+
+    #[test]
     fn states_are_read_word_by_word() {
         for (state, standing, away) in [
             ("Master, Synced, Running", Standing::Serving, false),
@@ -532,6 +540,7 @@ mod tests {
             ("Draining, Slave, Synced, Running", Standing::Draining, true),
             ("Drained, Slave, Synced, Running", Standing::Draining, true),
             ("Maintenance, Synced, Running", Standing::Maintenance, true),
+            ("Synced, Running", Standing::Serving, false),
             ("Running", Standing::Down, false),
             ("Down", Standing::Down, false),
         ] {

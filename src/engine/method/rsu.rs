@@ -391,17 +391,15 @@ async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) ->
             session.node()
         )));
     }
-    if let Some(gtids) = cx.gtids {
-        match binlog::log_next(&mut session, gtids.of(place)).await {
-            Err(error) if error.is_denied() && cx.plan.accepts(NOT_IN_BINLOG) => {
-                cx.hint(format!(
-                    "The change is not in the binary log of {}. Take a new backup, and run it on replicas by hand.",
-                    session.node()
-                ));
-                binlog::leave_out(&mut session).await?;
-            }
-            logged => logged?,
-        }
+    let Some(gtids) = cx.gtids else { return Ok(session) };
+    if cx.plan.accepts(NOT_IN_BINLOG) && !binlog::takes_rsu(&mut session).await? {
+        let node = session.node();
+        cx.hint(format!(
+            "The change is not in the binary log of {node}. Take a new backup, and run it on replicas by hand."
+        ));
+        binlog::leave_out(&mut session).await?;
+    } else {
+        binlog::log_next(&mut session, gtids.of(place)).await?;
     }
     Ok(session)
 }

@@ -3,7 +3,7 @@
 use super::privileges::may;
 use super::{AHEAD, Check, CheckInput, Look, Notes, Stage, Verdict};
 use crate::plan::Level;
-use crate::plan::facts::{nodes_by, on_nodes};
+use crate::plan::facts::{NodeFacts, nodes_by, on_nodes};
 
 pub(super) const CHECK: Check = Check {
     name: "binlog",
@@ -12,24 +12,32 @@ pub(super) const CHECK: Check = Check {
     look: Look::Plan(look),
 };
 
-/// Accepting this code lets a roll keep its statements out of the binary logs, where the account may not choose their GTIDs.
+/// Accepting this code lets a roll keep its statements out of the binary logs, where it may not choose their GTIDs.
 pub(crate) const NOT_IN_BINLOG: &str = "not-in-binlog";
+
+/// Why a node would not log a rolled statement, and what helps.
+fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
+    let account = &facts.account;
+    if facts.has_mode("DISALLOW_LOCAL_GTID") {
+        let remedy = "Take it out of wsrep_mode for this run, whose GTIDs are the same on all nodes";
+        return Some((Verdict::Failed, "wsrep_mode has DISALLOW_LOCAL_GTID".to_owned(), remedy.to_owned()));
+    }
+    (!may(facts, "BINLOG REPLAY", &Level::Everything)).then(|| {
+        (Verdict::Unseen, format!("{account} lacks BINLOG REPLAY"), format!("GRANT BINLOG REPLAY ON *.* TO {account}"))
+    })
+}
 
 fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let logging = || input.seen().filter(|(_, facts)| input.rolls() && facts.is_on("log_bin"));
-    if let Some((_, facts)) = logging().find(|(_, facts)| !may(facts, "BINLOG REPLAY", &Level::Everything)) {
-        let account = &facts.account;
-        let may_go_on = input.plan.accepts(NOT_IN_BINLOG) || notes.stage == Stage::Plan;
+    if let Some((verdict, why, remedy)) = logging().find_map(|(_, facts)| obstacle(facts)) {
+        // Whoever only plans may have another account than the run.
+        let may_go_on = input.plan.accepts(NOT_IN_BINLOG) || verdict == Verdict::Unseen && notes.stage == Stage::Plan;
         notes.add(
-            if may_go_on { Verdict::Warned } else { Verdict::Unseen },
+            if may_go_on { Verdict::Warned } else { verdict },
             None,
+            format!("{why}, so rolled statements would be in no binary log. Replicas and restores would miss them."),
             format!(
-                "{account} lacks BINLOG REPLAY, so rolled statements would be in no binary log. Replicas and restores \
-                 would miss them."
-            ),
-            format!(
-                "GRANT BINLOG REPLAY ON *.* TO {account}; or add --accept {NOT_IN_BINLOG}, then take a new backup and \
-                 run them on replicas by hand."
+                "{remedy}; or add --accept {NOT_IN_BINLOG}, then take a new backup and run them on replicas by hand."
             ),
         );
     }

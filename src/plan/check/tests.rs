@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::ddl::ast::Kind;
-use crate::plan::facts::{Activity, Blocker, Idle, NodeState, Rates, Replica, TableFacts, Unseen, healthy};
+use crate::plan::facts::{Activity, Blocker, Idle, NodeState, Rates, TableFacts, Unseen, healthy};
 use crate::plan::{AfterDrainTimeout, ConversionWindow, Grant, Level, Method, Need, Override, Policy, Right, When};
 use crate::sql::ServerVersion;
 
@@ -387,17 +387,9 @@ fn what_a_roll_takes_besides_its_statement_depends_on_version_log_window_and_pol
     }
     assert!(lacks(&plan, OLD, &["SUPER"], ALTER, logs).is_empty());
     assert_eq!(lacks(&plan, NEW, &["SUPER"], ALTER, logs), ["BINLOG ADMIN ON *.*"]);
-    // A log that a replica reads gets the statement.
-    let read = |facts: &mut NodeFacts| {
-        logs(facts);
-        facts.replicas = Ok(vec![Replica { thread_id: 1, user: "r".to_owned(), host: "h".to_owned() }]);
-    };
-    assert!(lacks(&plan, NEW, &["SUPER"], ALTER, read).is_empty());
-    let forbidden = |facts: &mut NodeFacts| {
-        read(facts);
-        facts.globals.insert("wsrep_mode".to_owned(), "DISALLOW_LOCAL_GTID".to_owned());
-    };
-    assert_eq!(lacks(&plan, NEW, &["SUPER"], ALTER, forbidden), ["BINLOG ADMIN ON *.*"]);
+    let read_only = |facts: &mut NodeFacts| drop(facts.globals.insert("read_only".to_owned(), "ON".to_owned()));
+    assert_eq!(lacks(&plan, OLD, &["SUPER"], ALTER, read_only), ["READ_ONLY ADMIN ON *.*"]);
+    assert!(lacks(&plan, ServerVersion::new(10, 6, 20), &["SUPER"], ALTER, read_only).is_empty());
     plan.statements[0].conversion_window =
         Some(ConversionWindow { setting: "ALL_NON_LOSSY".to_owned(), guards: Vec::new() });
     assert_eq!(lacks(&plan, NEW, &["SUPER"], ALTER, |_| {}), ["REPLICATION SLAVE ADMIN ON *.*"]);
@@ -476,4 +468,22 @@ fn a_definer_and_a_trigger_take_more_only_where_they_do() {
         needing(Kind::CreateFunction, vec![need(&[("SUPER", Level::Everything)], When::UntrustedInLog, None)]);
     assert!(lacks(&function, NEW, &[], &[], trusted("OFF", "OFF")).is_empty());
     assert_eq!(lacks(&function, NEW, &[], &[], trusted("OFF", "ON")), ["SUPER ON *.*"]);
+}
+
+#[test]
+fn a_roll_that_no_binary_log_would_get_needs_consent() {
+    let verdict = |version, accepted: &[&str]| {
+        let mut nodes = ["n1", "n2", "n3"].map(healthy);
+        for facts in nodes.iter_mut().map(|node| node.facts.as_mut().unwrap()) {
+            facts.version = version;
+            facts.globals.insert("log_bin".to_owned(), "ON".to_owned());
+        }
+        let plan = Plan { accepted: accepted.iter().map(ToString::to_string).collect(), ..rolling_plan() };
+        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+        run(Stage::BeforeRun, &input).into_iter().find(|finding| finding.check == "binlog").unwrap().verdict
+    };
+    // SUPER holds BINLOG REPLAY until 11.0.
+    assert_eq!(verdict(OLD, &[]), Verdict::Passed);
+    assert_eq!(verdict(NEW, &[]), Verdict::Unseen);
+    assert_eq!(verdict(NEW, &[NOT_IN_BINLOG]), Verdict::Warned);
 }
