@@ -230,6 +230,25 @@ impl Server {
     }
 }
 
+#[test]
+fn no_proxy_of_the_environment_sees_the_password() {
+    let (maxscale, proxy, folder) =
+        (StandIn::start(), TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let config = format!(
+        "[cluster]\nnodes = [{{ name = 'n1', address = 'unix:{}/none' }}]\n\
+         [[balancer]]\nkind = 'maxscale'\naddress = 'http://127.0.0.1:{}'\npassword_command = 'echo mariadb'\ntimeout = '2s'\n",
+        folder.path().display(),
+        maxscale.port
+    );
+    std::fs::write(folder.path().join("schema.toml"), config).unwrap();
+    let mut status = std::process::Command::new(env!("CARGO_BIN_EXE_schema"));
+    status.args(["status", "--format", "json"]).current_dir(&folder).env_clear().env("PATH", "/usr/bin:/bin");
+    let said = status.env("HTTPS_PROXY", format!("http://{}", proxy.local_addr().unwrap())).output().unwrap();
+    assert!(String::from_utf8_lossy(&said.stdout).contains("Master, Synced, Running"), "{said:?}");
+    proxy.set_nonblocking(true).unwrap();
+    assert!(proxy.accept().is_err());
+}
+
 #[tokio::test]
 async fn a_server_is_drained_and_comes_back() {
     for (password, token) in [("mariadb", None), ("", Some("t0ken"))] {

@@ -7,6 +7,7 @@
 //!
 //! `tests/chaos` runs as many as wanted; among the other live tests it is left out.
 
+mod replica;
 mod votes;
 
 use std::collections::VecDeque;
@@ -19,12 +20,13 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use galera_schema::sandbox::workload::{Ledger, Profile, Window, Workload, fill, prepare};
-use galera_schema::sandbox::{Node, Sandbox, Shape};
+use galera_schema::sandbox::{Node, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::task::JoinHandle;
 
+use self::replica::StoppedReplica;
 use self::votes::Votes;
 use crate::referee::snapshot::Snapshot;
 use crate::resume::quick_config;
@@ -46,8 +48,8 @@ pub fn tests() -> Vec<Trial> {
 /// The longest that one command may take, faults included.
 const HANGS: Duration = Duration::from_secs(240);
 const ROWS: u64 = 30_000;
-const DATABASE: &str = "chaos";
-const TABLE: &str = "chaos.orders";
+const DATABASE: &str = "app";
+const TABLE: &str = "app.orders";
 
 /// How many clusters there are, how many rounds have begun, and how many faults were survived.
 static LANES: AtomicU64 = AtomicU64::new(0);
@@ -187,6 +189,7 @@ struct Round<'a> {
     /// The nodes that were started again while a column's type rolled.
     without_conversions: Vec<String>,
     converts: bool,
+    replica: Option<StoppedReplica>,
 }
 
 async fn random_faults_in_random_migrations() -> Result<Completion, String> {
@@ -199,7 +202,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
     if wanted == 1 && lane > 0 {
         return Ok(Completion::ignored_with("one cluster is enough for one fault"));
     }
-    let mut kept = None;
+    let mut kept: Option<(&[Shape], Scoped, Votes)> = None;
     let goes_on = || SURVIVED.load(Ordering::Relaxed) < wanted && !FAILED.load(Ordering::Relaxed);
     while goes_on() && started.elapsed() < until {
         // Each from a seed of its own, so that one alone can be run again.
@@ -211,6 +214,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             format!("{why}\nAgain: tests/chaos 1 {seed}")
         };
         let begun = Instant::now();
+        let has_pools = shapes(seed).contains(&Shape::OneWriter);
         let (mut sandbox, mut votes) = match kept.take().filter(|(of, ..)| *of == shapes(seed)) {
             Some((_, sandbox, votes)) => (sandbox, votes),
             None => {
@@ -219,7 +223,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
                 (sandbox, votes)
             }
         };
-        let mut workload = set_up(&sandbox).await;
+        let mut workload = set_up(&sandbox, has_pools).await;
         if let Some(vote) = votes.since_last_look().first() {
             return Err(failed(format!("Before the migration began: {vote}")));
         }
@@ -229,11 +233,15 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             drop(sandbox);
             sandbox = site(shapes(seed)).await;
             votes = Votes::from_now(&sandbox);
-            workload = set_up(&sandbox).await;
+            workload = set_up(&sandbox, has_pools).await;
         }
         let workload = workload.map_err(failed)?;
         let _exporter = agent(&sandbox, "exporter", "PROCESS, SELECT").await;
         let config = quick_config(&sandbox);
+        std::fs::write(&config, format!("{}move_pools = {has_pools}\n", std::fs::read_to_string(&config).unwrap()))
+            .unwrap();
+        let has_replica = seed % 3 == 0 && !shapes(seed).contains(&Shape::NoBinlog);
+        let replica = if has_replica { Some(StoppedReplica::of(&sandbox, seed).await) } else { None };
         let mut round = Round {
             sandbox: &sandbox,
             config: config.path(),
@@ -244,6 +252,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             votes: &mut votes,
             without_conversions: Vec::new(),
             converts: false,
+            replica,
         };
         // A check that panics must say which seed it was, too.
         let lived = AssertUnwindSafe(round.live(seed, workload)).catch_unwind().await;
@@ -260,8 +269,10 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
 }
 
 /// Fills the table and starts the application. The tool has no part in it.
-async fn set_up(sandbox: &Sandbox) -> Result<Workload, String> {
+async fn set_up(sandbox: &Sandbox, has_pools: bool) -> Result<Workload, String> {
+    let hour = Duration::from_secs(3600);
     let profile = Profile {
+        renew: if has_pools { (hour, hour) } else { Profile::default().renew },
         database: DATABASE.into(),
         rows: ROWS,
         clients: 6,
@@ -592,6 +603,10 @@ impl<'a> Round<'a> {
                 }
             }
         }
+        if let Some(replica) = self.replica.take() {
+            let told = replica.ends_equal(self.sandbox).await;
+            self.tell(told);
+        }
         Ok(())
     }
 }
@@ -599,9 +614,9 @@ impl<'a> Round<'a> {
 /// Scratch databases, guards, and what the copying tool makes.
 const LEFT_OVER: &str = "select group_concat(name) from (
     select schema_name name from information_schema.schemata where schema_name like 'galera\\_schema\\_%'
-    union all select trigger_name from information_schema.triggers where trigger_schema = 'chaos'
+    union all select trigger_name from information_schema.triggers where trigger_schema = 'app'
     union all select table_name from information_schema.tables
-        where table_schema = 'chaos' and table_name not in ('orders', 'accounts', 'ledger')
+        where table_schema = 'app' and table_name not in ('orders', 'accounts', 'ledger')
     ) left_over";
 
 async fn frozen(nodes: &[&Node], seconds: u64) {

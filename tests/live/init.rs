@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use galera_schema::config::Address;
-use galera_schema::sandbox::{Error, Sandbox};
+use galera_schema::sandbox::{Error, Node, Sandbox};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
@@ -39,6 +39,14 @@ async fn drop_accounts(sandbox: &Sandbox) -> Result<(), Error> {
     sandbox.nodes()[0].execute(drop).await
 }
 
+/// What the binary logs of a node hold.
+fn logs(node: &Node) -> impl Iterator<Item = Vec<u8>> {
+    let files = std::fs::read_dir(node.data_dir()).unwrap().flatten();
+    files
+        .filter(|file| file.file_name().to_string_lossy().starts_with("binlog."))
+        .map(|file| std::fs::read(file.path()).unwrap())
+}
+
 async fn from_one_node_to_a_change() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "app").await;
@@ -48,6 +56,7 @@ async fn from_one_node_to_a_change() -> Result<(), Error> {
     let here = folder.path();
     let first = init(&sandbox, here, &["--create-accounts", "--yes"]).expect_code(0);
     assert!(first.stdout.contains("Nothing would delay a schema change now."), "{}", first.stdout);
+    assert!(first.stderr.contains("Logging in as schema at 127.0.0.1:"), "{}", first.stderr);
     let written = std::fs::read_to_string(here.join("schema.toml")).unwrap();
     for node in sandbox.nodes() {
         assert!(written.contains(&node.address()), "{written}");
@@ -60,6 +69,11 @@ async fn from_one_node_to_a_change() -> Result<(), Error> {
         let text = std::fs::read_to_string(here.join(file)).unwrap();
         let password = text.lines().find_map(|line| line.strip_prefix("password=")).unwrap().trim_matches('"');
         assert!(!written.contains(password) && !first.stdout.contains(password) && !first.stderr.contains(password));
+        for node in sandbox.nodes() {
+            let holds = |text: &str| logs(node).any(|log| String::from_utf8_lossy(&log).contains(text));
+            node.value("set statement wsrep_sync_wait = 1 for select 1").await?;
+            assert!(holds("schema_look") && !holds(password), "{}", node.name());
+        }
     }
     // For another host, and after the accounts have gone, the password is the one in the files; none is ever without.
     init(&sandbox, here, &["--create-accounts", "--yes", "--account-host", "127.0.0.%"]).expect_code(0);

@@ -79,6 +79,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         wanted: galera_schema::plan::Override::Auto,
         accepted: Vec::new(),
         check_timeout: None,
+        writer: None,
         without: Vec::new(),
         rates: None,
         basis: None,

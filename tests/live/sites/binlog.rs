@@ -1,20 +1,17 @@
 //! Every node's binary log holds each change once, under the same GTID: restores and replicas end as the cluster does.
 
 use std::collections::BTreeSet;
-use std::process::Stdio;
 use std::time::Duration;
 
 use galera_schema::sandbox::{Sandbox, Shape};
 use libtest_mimic::Trial;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
 
 use super::backup::{Copy, dump, dump_as_it_is};
 use super::methods::{CHANGES, Terms, ends_well, load, tables};
-use super::{Outcome, config, says, schema, site};
-use crate::support::{program, trial};
+use super::{Outcome, WIDER, config, killed_after_the_first_node, says, schema, site};
+use crate::support::trial;
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -64,17 +61,6 @@ async fn restores_and_replicas(shape: Shape) -> Outcome {
     ends_well(&sandbox).await
 }
 
-/// Kills a roll while it lets the first node settle.
-async fn killed_after_the_first_node(sandbox: &Sandbox, sql: &str) {
-    let mut command = Command::from(program());
-    command.arg("--config").arg(config(sandbox, "settle = '10m'"));
-    command.args(["apply", "--yes", "--format", "ndjson", "--method", "rsu", "-e", sql]);
-    let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    while !lines.next_line().await.unwrap().expect("the roll has ended").contains("\"kind\":\"settling\"") {}
-    child.kill().await.unwrap();
-}
-
 /// How often each node's logs hold a text.
 async fn logged(sandbox: &Sandbox, text: &str) -> Vec<usize> {
     let mut counts = Vec::new();
@@ -93,7 +79,6 @@ async fn logged(sandbox: &Sandbox, text: &str) -> Vec<usize> {
 }
 
 async fn stopped_rolls() -> Outcome {
-    const WIDER: &str = "ALTER TABLE app.orders MODIFY customer BIGINT UNSIGNED NOT NULL";
     let sandbox = site(&[Shape::OneGtidDomain]).await;
     let nodes = sandbox.nodes();
     tables(&sandbox).await?;

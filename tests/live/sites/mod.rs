@@ -1,6 +1,6 @@
 //! Clusters as sites run them: binary logs and replicas, one writer and pools, monitoring, and settings that change what is allowed.
 
-mod backup;
+pub mod backup;
 mod binlog;
 pub mod clients;
 mod methods;
@@ -8,14 +8,20 @@ mod settings;
 mod writer;
 
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
 use galera_schema::sandbox::{Options, Sandbox, Scoped, Shape};
 use libtest_mimic::Trial;
 use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
 
 use crate::support::{Ran, other_server, program};
 
 pub type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
+
+/// It rolls with guards and a conversion window.
+const WIDER: &str = "ALTER TABLE app.orders MODIFY customer BIGINT UNSIGNED NOT NULL";
 
 pub fn tests() -> Vec<Trial> {
     [binlog::tests(), methods::tests(), writer::tests(), settings::tests()].into_iter().flatten().collect()
@@ -39,8 +45,19 @@ fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
 
 /// Runs the program, while the test's own clients go on.
 async fn schema(config: &Path, arguments: &[&str]) -> Ran {
-    let mut command = tokio::process::Command::from(program());
+    let mut command = Command::from(program());
     command.arg("--config").arg(config).args(arguments).kill_on_drop(true).output().await.unwrap().into()
+}
+
+/// Kills a roll while it lets the first node settle.
+async fn killed_after_the_first_node(sandbox: &Sandbox, sql: &str) {
+    let mut command = Command::from(program());
+    command.arg("--config").arg(config(sandbox, "settle = '10m'"));
+    command.args(["apply", "--yes", "--format", "ndjson", "--method", "rsu", "-e", sql]);
+    let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    while !lines.next_line().await.unwrap().expect("the roll has ended").contains("\"kind\":\"settling\"") {}
+    child.kill().await.unwrap();
 }
 
 fn events(ran: &Ran) -> Vec<Value> {

@@ -3,8 +3,8 @@
 use galera_schema::sandbox::{Sandbox, Shape};
 use libtest_mimic::Trial;
 
-use super::methods::{CHANGES, Terms, ends_well, tables};
-use super::{Outcome, config, says, schema, site};
+use super::methods::{CHANGES, Terms, ends_well, load, more_writes, tables};
+use super::{Outcome, WIDER, config, killed_after_the_first_node, says, schema, site};
 use crate::referee::servers::mariadb;
 use crate::support::trial;
 
@@ -14,6 +14,7 @@ pub fn tests() -> Vec<Trial> {
         trial("sites::each_method_under_the_limits_of_a_site", limits),
         trial("sites::leftovers_are_named_and_purged", leftovers),
         trial("sites::an_account_without_read_only_admin_needs_only_the_writer", only_the_writer),
+        trial("sites::a_node_that_restarts_in_a_conversion_window_rejoins_as_advised", rejoin),
     ]
 }
 
@@ -49,6 +50,11 @@ async fn wsrep_mode() -> Outcome {
         mode.inspect(|mode| says(&planned, mode));
         assert_eq!(mariadb(first, sql).await?.stderr.contains("ERROR 4165"), mode.is_some(), "{sql}");
     }
+    set_everywhere(&sandbox, "wsrep_mode = 'DISALLOW_LOCAL_GTID'").await;
+    let roll = ["apply", "--yes", "--method", "rsu", "-e", "CREATE INDEX b ON app.keyless (b)"];
+    says(&schema(&config, &roll).await.expect_code(3), "--accept not-in-binlog");
+    let unlogged = schema(&config, &[&roll[..], &["--accept", "not-in-binlog"]].concat()).await.expect_code(0);
+    says(&unlogged, "The change is not in the binary log of n3");
     set_everywhere(&sandbox, "wsrep_mode = 'BF_ABORT_MARIABACKUP'").await;
     let add = ["apply", "--yes", "-e", "ALTER TABLE app.t ADD c INT"];
     says(&schema(&config, &add).await.expect_code(4), "BF_ABORT_MARIABACKUP");
@@ -63,7 +69,7 @@ async fn wsrep_mode() -> Outcome {
 async fn limits() -> Outcome {
     let sandbox = site(&[]).await;
     tables(&sandbox).await?;
-    let limits = "wsrep_max_ws_rows = 200, innodb_snapshot_isolation = ON, wsrep_mode = 'DISALLOW_LOCAL_GTID'";
+    let limits = "wsrep_max_ws_rows = 200, innodb_snapshot_isolation = ON";
     set_everywhere(&sandbox, limits).await;
     for change in &CHANGES[..2] {
         change.run(&sandbox, &Terms::default()).await;
@@ -129,5 +135,28 @@ async fn only_the_writer() -> Outcome {
     let roll =
         ["apply", "--yes", "--method", "rsu", "--accept", "read-only-lifted", "-e", "CREATE INDEX n ON app.kinds (n)"];
     says(&schema(&file, &roll).await.expect_code(4), "READ_ONLY ADMIN");
+    ends_well(&sandbox).await
+}
+
+async fn rejoin() -> Outcome {
+    const SETTING: &str = "slave_type_conversions=ALL_NON_LOSSY,ALL_LOSSY";
+    let sandbox = site(&[]).await;
+    tables(&sandbox).await?;
+    let planned = schema(&config(&sandbox, ""), &["plan", "--method", "rsu", "-e", WIDER]).await.expect_code(0);
+    says(&planned, &format!("put {SETTING} into each node's option file"));
+    killed_after_the_first_node(&sandbox, WIDER).await;
+    let away = &sandbox.nodes()[2];
+    away.stop().await?;
+    sandbox.nodes()[0].execute("UPDATE app.orders SET customer = 7 WHERE id = 1").await?;
+    let stopped = schema(&config(&sandbox, "drain_timeout = '1s'"), &["resume", "--yes"]).await.expect_code(6);
+    says(&stopped, &format!("Start n3 with {SETTING} in its option file"));
+
+    let options = std::fs::read_to_string(away.my_cnf())?;
+    std::fs::write(away.my_cnf(), format!("{options}\n[mariadbd]\n{SETTING}\n"))?;
+    away.start().await?;
+    let workload = load(&sandbox).await;
+    schema(&config(&sandbox, ""), &["resume", "--yes"]).await.expect_code(0);
+    more_writes(&workload).await;
+    workload.stop();
     ends_well(&sandbox).await
 }
