@@ -20,6 +20,19 @@ sub init {
     $table->{is_col} = { map { $_ => 1 } @copied };
     %{ $args{renamed_cols} } = map { $_ => $_ } @copied;
     $self->{table} = $args{orig_tbl};
+    keep_chunks_of(100);
+    return;
+}
+
+# The tool sizes its chunks by their time. Where a commit alone takes that long, it would copy one row at a time.
+sub keep_chunks_of {
+    my ($least) = @_;
+    my $by_time = WeightedAvgRate->can('update') or return;
+    no warnings qw(once redefine);
+    *WeightedAvgRate::update = sub {
+        my $rows = $by_time->(@_);
+        return $rows < $least ? $least : $rows;
+    };
     return;
 }
 

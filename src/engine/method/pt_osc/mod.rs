@@ -38,6 +38,8 @@ const LOOK: Duration = Duration::from_millis(100);
 const BUSY_THREADS: u64 = 25;
 /// The most rows of a chunk where the server limits write sets: the default of the tool.
 const LIMITED_CHUNK: u64 = 1_000;
+/// Under load, CREATE TRIGGER can fail with a syntax error in the sound trigger that was made just before (seen on 10.11.19).
+const TRIGGER_MISREAD: &str = "has an error in its body";
 /// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
@@ -70,11 +72,17 @@ impl<'a> PtOsc<'a> {
             Ok(source) => source,
             Err(fault) => return Answer::Failed(fault),
         };
-        // The node that is written most: there a row that both the tool and the application want is waited for. On any
+        // The last node is the writer: there a row that both the tool and the application want is waited for. On any
         // other node the later one of the two would fail at certification.
         let node = cx.nodes.len() - 1;
         let started = Instant::now();
-        let copied = run_tool(cx, node, statement, copy, names, &source).await;
+        let mut copied = run_tool(cx, node, statement, copy, names, &source).await;
+        if copied.as_ref().is_err_and(|fault| fault.text.contains(TRIGGER_MISREAD))
+            && matches!(self.tidy(cx).await, Answer::Done)
+        {
+            cx.hint(format!("The server has misread a trigger of {COPY_TOOL}. The copy begins once more."));
+            copied = run_tool(cx, node, statement, copy, names, &source).await;
+        }
         let seconds = started.elapsed().as_secs_f64();
         cx.seconds.ddl += seconds;
         let error = copied.as_ref().err().map(|fault| fault.text.clone());
