@@ -252,7 +252,8 @@ mod tests {
         assert_eq!(settings.balancers[0].servers.of("n\"1"), "db1");
         // The commented one is sound as well, once somebody takes the signs away.
         let (head, tail) = text.split_once("\n# [[").unwrap();
-        std::fs::write(file.path(), format!("{head}\n[[{}", tail.replace("\n# ", "\n"))).unwrap();
+        let (balancer, policy) = tail.split_once("[policy]").unwrap();
+        std::fs::write(file.path(), format!("{head}\n[[{}[policy]{policy}", balancer.replace("\n# ", "\n"))).unwrap();
         assert_eq!(read().balancers.len(), 2);
     }
 }

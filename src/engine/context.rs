@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::active_run::ActiveRun;
-use super::binlog::Reserved;
 use super::fence::Watcher;
+use super::gtid::Reserved;
 use super::migrate::ToolRequest;
 use super::migration_session::SessionKeeper;
 use super::nodes::Nodes;

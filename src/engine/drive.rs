@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::binlog::{self, Reserved};
+use super::binlog;
 use super::context::{Context, answer};
 use super::executor::Executor;
+use super::gtid::Reserved;
 use super::journal_writer::JournalError;
 use super::signals::{Signals, Stop};
 use crate::balancer::FleetSaved;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::binlog::Reserved;
+use super::gtid::Reserved;
 use super::journal_writer::FoundRun;
 use crate::balancer::FleetSaved;
 use crate::failure::{ExitCode, Failure};

@@ -18,6 +18,7 @@ mod fingerprint;
 mod follow;
 mod foreseen;
 mod gone;
+mod gtid;
 mod guards;
 mod implicit_keys;
 mod in_use;

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::binlog::{self, Gtid};
+use super::binlog;
 use super::context::{Context, failed_by};
+use super::gtid::Gtid;
 use super::nodes::Nodes;
 use super::trial::unreplicated;
 use crate::cluster::ClusterError;

@@ -60,14 +60,14 @@ pub(super) fn way_back_in(node: &str, setting: &str) -> String {
 }
 
 /// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
-/// nodes that it can reach: those are the ones to which rows go.
+/// nodes that it can reach: those are the ones to which rows go. So does one with mixed schemas: every node has had the value.
 pub(super) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
     let Some(setting) = setting(cx) else {
         return Answer::Failed(failed("The plan names no conversion window."));
     };
     let values = vec![setting.clone(); cx.nodes.len()];
     match set_conversions(&mut cx.nodes, values).await {
-        Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop => {
+        Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop || state.mixed() => {
             cx.report(Event::WindowOpened { setting });
             Answer::Done
         }

@@ -125,7 +125,7 @@ impl Machine {
     fn goes_round(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
         let waits = matches!(action, Action::Survey | Action::Pause { .. } | Action::Kill { .. });
-        if waits || state.repeats(action) <= REPEATS {
+        if waits || state.repeats((action.name(), action.node())) <= REPEATS {
             return false;
         }
         let node = action.node().map_or_else(String::new, |node| format!(" for node {}", self.plan.nodes[node]));

@@ -137,6 +137,9 @@ pub struct Flight {
     pub direction: super::Direction,
 }
 
+/// The name of an action, and its node.
+type Step = (&'static str, Option<usize>);
+
 /// Everything that a run knows and wants. It goes into the journal before each action that changes something.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State<M = MethodState> {
@@ -186,7 +189,7 @@ pub struct Now {
     /// Clients have not left a standby. This process does not try again.
     pub stranded: bool,
     /// The steps that were taken since a node last got a statement or lost one, and how many statements the nodes held then.
-    pub steps: (Vec<super::Action>, Vec<usize>),
+    pub steps: (Vec<Step>, Vec<usize>),
     /// Something that had to be put right could not be: the run ends where it stands.
     pub stuck: bool,
     /// Another process has begun the run, and the journal holds no step of it.
@@ -285,13 +288,13 @@ impl State {
     }
 
     /// Counts a step. How often it was taken without bringing any node further.
-    pub(super) fn repeats(&mut self, action: &super::Action) -> usize {
+    pub(super) fn repeats(&mut self, step: Step) -> usize {
         let (steps, held) = &mut self.now.steps;
         if !held.iter().eq(self.nodes.iter().map(|node| &node.done)) {
             (*steps, *held) = (Vec::new(), self.nodes.iter().map(|node| node.done).collect());
         }
-        steps.push(action.clone());
-        steps.iter().filter(|step| *step == action).count()
+        steps.push(step);
+        steps.iter().filter(|taken| **taken == step).count()
     }
 
     /// The one node that this run has out of rotation, or desynced.
@@ -320,7 +323,7 @@ impl State {
     }
 
     /// Not all nodes hold the same statements of the pass.
-    pub(super) fn mixed(&self) -> bool {
+    pub(crate) fn mixed(&self) -> bool {
         self.nodes.windows(2).any(|pair| pair[0].done != pair[1].done)
     }
 

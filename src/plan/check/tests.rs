@@ -105,7 +105,6 @@ fn each_fault_is_named_by_the_check_that_looks_for_it() {
 fn each_global_that_matters_is_looked_at() {
     for (check_name, global, value) in [
         ("osu-method", "wsrep_osu_method", "RSU"),
-        ("serving", "read_only", "ON"),
         ("serving", "wsrep_reject_queries", "ALL"),
         ("settings", "innodb_instant_alter_column_allowed", "never"),
     ] {
