@@ -584,7 +584,7 @@ async fn settings_never_part_the_nodes() -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     node.execute("create table ap_set.t (id int primary key, a varchar(200))").await?;
     node.execute("insert into ap_set.t select seq, repeat('x', 200) from mysql.seq_1_to_50000").await?;
-    node.execute("create function ap_set.off() returns int begin set wsrep_on = off; return 1; end").await?;
+    node.execute("create function ap_set.off() returns int no sql begin set wsrep_on = off; return 1; end").await?;
     for (code, sql) in [
         (0, "SET max_statement_time = 0.01; ALTER TABLE ap_set.t ADD b INT, ALGORITHM=COPY"),
         (

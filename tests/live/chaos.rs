@@ -240,7 +240,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
         let config = quick_config(&sandbox);
         std::fs::write(&config, format!("{}move_pools = {has_pools}\n", std::fs::read_to_string(&config).unwrap()))
             .unwrap();
-        let has_replica = seed % 3 == 0 && !shapes(seed).contains(&Shape::NoBinlog);
+        let has_replica = seed.is_multiple_of(3) && !shapes(seed).contains(&Shape::NoBinlog);
         let replica = if has_replica { Some(StoppedReplica::of(&sandbox, seed).await) } else { None };
         let mut round = Round {
             sandbox: &sandbox,
@@ -278,7 +278,6 @@ async fn set_up(sandbox: &Sandbox, has_pools: bool) -> Result<Workload, String> 
         clients: 6,
         pace: Duration::from_millis(40),
         patience: Duration::from_secs(20),
-        ..Profile::default()
     };
     sandbox.nodes()[0]
         .execute(&format!("drop database if exists {DATABASE}"))

@@ -350,8 +350,8 @@ async fn deploys_with_what_the_documentation_grants(sandbox: &Sandbox, folder: &
     };
     apply("alter table f.t add column n int", &[]).expect_code(0);
     let refused = apply("alter table f.t force", &["--method", "rsu"]).expect_code(4);
-    assert!(refused.stderr.contains("GRANT SUPER ON *.* TO 'poor'@'%'"), "{}", refused.stderr);
-    node.execute("grant super on *.* to poor@'%'").await.unwrap();
+    assert!(refused.stderr.contains("GRANT SUPER, BINLOG ADMIN ON *.* TO 'poor'@'%'"), "{}", refused.stderr);
+    node.execute("grant super, binlog admin, binlog replay on *.* to poor@'%'").await.unwrap();
     apply("alter table f.t force", &["--method", "rsu"]).expect_code(0);
     // The server says what it will do once it may be asked.
     let asks = || {

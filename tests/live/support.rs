@@ -1,5 +1,6 @@
 //! What the areas' tests share: the cluster, a runtime, and the program under test.
 
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::future::Future;
 use std::ops::Deref;
@@ -109,7 +110,7 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
 }
 
 /// Clusters that no test uses at the moment.
-static IDLE: Mutex<Vec<Scoped>> = Mutex::new(Vec::new());
+static IDLE: Mutex<VecDeque<Scoped>> = Mutex::new(VecDeque::new());
 
 /// A cluster that tests use one after the other. It goes back when this is dropped.
 pub struct Shared(Option<Scoped>);
@@ -144,7 +145,9 @@ pub fn other_server() -> Option<PathBuf> {
 /// What a test changes besides databases it puts back.
 pub async fn shared() -> Shared {
     loop {
-        let idle = lock(&IDLE).pop();
+        // The oldest first, so that none keeps its tables for long: on 10.11.19 the purge of a table with an indexed virtual
+        // column can loop and take memory until that table is dropped.
+        let idle = lock(&IDLE).pop_front();
         let Some(sandbox) = idle else { break };
         match cleared(&sandbox).await {
             Ok(()) => return Shared(Some(sandbox)),
