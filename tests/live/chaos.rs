@@ -80,7 +80,7 @@ fn shapes(seed: u64) -> &'static [Shape] {
         &[Shape::LowerCaseNames],
         &[Shape::NoBinlog],
     ];
-    ALL[(seed / 6) as usize % ALL.len()]
+    ALL[(seed / 4) as usize % ALL.len()]
 }
 
 /// A change, and the words by which it shows in the table's definition.

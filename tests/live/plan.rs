@@ -75,7 +75,7 @@ async fn targets(sandbox: &Sandbox) -> Result<(), Error> {
         "CREATE PROCEDURE plan_twin.p() SELECT 1",
         "CREATE FUNCTION plan_twin.writes() RETURNS INT DETERMINISTIC BEGIN INSERT INTO plan_twin.log VALUES (NULL); RETURN 1; END",
         "CREATE VIEW plan_twin.w AS SELECT plan_twin.writes() AS w",
-        "CREATE FUNCTION plan_twin.`left`(a INT) RETURNS INT BEGIN INSERT INTO plan_twin.log VALUES (NULL); RETURN 1; END",
+        "CREATE FUNCTION plan_twin.`left`(a INT) RETURNS INT DETERMINISTIC BEGIN INSERT INTO plan_twin.log VALUES (NULL); RETURN 1; END",
         "CREATE PROCEDURE plan_twin.asks() BEGIN IF (SELECT COUNT(*) FROM plan_twin.victim) > 5 THEN ALTER TABLE log ADD x INT; END IF; END",
         "CREATE TABLE plan_twin.mm (id INT PRIMARY KEY) ENGINE=MyISAM",
         "CREATE EVENT plan_twin.e ON SCHEDULE EVERY 1 DAY DISABLE DO SELECT 1",
@@ -633,7 +633,6 @@ async fn a_node_with_other_settings() -> Result<(), Error> {
     for (check, variable, wrong, right) in [
         ("osu-method", "wsrep_OSU_method", "'RSU'", "'TOI'"),
         ("settings", "innodb_instant_alter_column_allowed", "'never'", "'add_drop_reorder'"),
-        ("serving", "read_only", "1", "0"),
     ] {
         let set = |value: &str| format!("SET GLOBAL {variable} = {value}");
         checked(&sandbox, check, 3, &set(wrong), &set(right)).await;

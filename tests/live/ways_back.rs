@@ -97,7 +97,7 @@ const BACK: &[(&str, &[&str])] = &[
             "CREATE SEQUENCE n INCREMENT BY 0",
             "CREATE TRIGGER n BEFORE INSERT ON t FOR EACH ROW SET NEW.a = 1",
             "CREATE PROCEDURE n() SELECT 1",
-            "CREATE FUNCTION n() RETURNS INT RETURN 1",
+            "CREATE FUNCTION n() RETURNS INT NO SQL RETURN 1",
             "CREATE EVENT n ON SCHEDULE EVERY 1 DAY DO SELECT 1",
         ],
     ),
