@@ -88,9 +88,9 @@ impl Pace {
         self.larger = self.larger.filter(|(size, _)| self.size * 2 <= *size);
     }
 
-    /// A part lost against clients, or waited for them: fewer rows meet fewer of them.
+    /// A part lost against clients, or waited for them: fewer rows meet fewer of them. For a while that may be a single row.
     pub(super) fn lost(&mut self) {
-        *self = Self { size: (self.size / 2).max(LEAST), most: self.most, ..Self::new() };
+        *self = Self { size: (self.size / 2).max(1), most: self.most, ..Self::new() };
     }
 
     /// The server has refused a part for its size. No later one is as large.
@@ -161,6 +161,17 @@ mod tests {
         assert!(pace.size() > FIRST);
         pace.lost();
         assert!(pace.size() < FIRST);
+    }
+
+    #[test]
+    fn a_part_that_keeps_losing_shrinks_to_one_row_and_grows_again() {
+        let mut pace = Pace::new();
+        (0..10).for_each(|_| pace.lost());
+        assert_eq!(pace.size(), 1);
+        for _ in 0..SAMPLE {
+            pace.took(Duration::ZERO);
+        }
+        assert_eq!(pace.size(), LEAST);
     }
 
     #[test]
