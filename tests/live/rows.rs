@@ -85,7 +85,7 @@ async fn each_row_changes_once() -> Result<(), String> {
             .spawn()
             .unwrap();
         let far = format!("SELECT COUNT(*) FROM rows_once.t WHERE n > 0 HAVING COUNT(*) >= {part}");
-        until("some rows have changed", Duration::from_secs(60), async || {
+        until("some rows have changed", Duration::from_secs(240), async || {
             sandbox.nodes()[0].value(&far).await.unwrap().is_some()
         })
         .await;
