@@ -16,7 +16,7 @@ use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
 use crate::event::{Event, EventSink};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::Plan;
+use crate::plan::{NO_BALANCER, Plan};
 use crate::report::track::legs;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
 
@@ -47,9 +47,6 @@ pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<
     }
     Ok(rolls)
 }
-
-/// The code by which a user accepts that no balancer can drain.
-const NO_BALANCER: &str = "no-balancer";
 
 /// Sees that no other run is open, before anything else is looked at.
 ///

@@ -55,7 +55,7 @@ pub use backfill::WantedWatch;
 pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
-pub(crate) use check::NOT_IN_BINLOG;
+pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use copy::TableCopy;
 pub(crate) use copy::shell_word;
 pub(crate) use copy::{COPY_TOOL, Values, against_mode, table_copy};

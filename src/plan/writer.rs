@@ -1,6 +1,6 @@
 //! Which node the clients write to, and what follows for a roll: the order of the nodes, and what a person must know before it.
 
-use super::check::{Finding, Verdict};
+use super::check::{Finding, NO_BALANCER, Verdict};
 use super::facts::{NodeObservation, seen_node, seen_nodes};
 use super::{AfterDrainTimeout, Plan, Writer};
 
@@ -71,7 +71,7 @@ pub(crate) fn moves(plan: &Plan, busy: Option<&str>) -> Option<Finding> {
 
 /// A node has clients that no configured balancer counts. `write`: they are at work, and the node has no others.
 pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
-    let verdict = if write && !plan.accepts("no-balancer") { Verdict::Failed } else { Verdict::Warned };
+    let verdict = if write && !plan.accepts(NO_BALANCER) { Verdict::Failed } else { Verdict::Warned };
     let saw = format!(
         "{count} client connection(s) of node {node} bypass every configured load balancer, so a drain does not keep them \
          away. Its clients are {who}."

@@ -11,7 +11,7 @@ pub(super) const CHECK: Check = Check {
 };
 
 /// Accepting this code allows a roll without any load balancer.
-pub(super) const NO_BALANCER: &str = "no-balancer";
+pub(crate) const NO_BALANCER: &str = "no-balancer";
 
 fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.rolls() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {

@@ -31,6 +31,7 @@ mod settings;
 mod synced;
 mod versions;
 
+pub(crate) use balancer::NO_BALANCER;
 pub(crate) use binlog::NOT_IN_BINLOG;
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
