@@ -510,7 +510,11 @@ impl<'a> Round<'a> {
         }
         for node in here {
             let primary = Instant::now() + Duration::from_secs(30);
-            while node.status("wsrep_cluster_status").await.ok().flatten().as_deref() != Some("Primary") {
+            // A node that has just thawed says Synced and Primary until it learns that it was evicted. A causal read
+            // needs an answer of the others.
+            while node.value("set statement wsrep_sync_wait = 1 for select 1").await.is_err()
+                || node.status("wsrep_cluster_status").await.ok().flatten().as_deref() != Some("Primary")
+            {
                 if Instant::now() > primary {
                     self.tell(format!("{} is not in the primary component", node.name()));
                     break;
