@@ -14,7 +14,7 @@ use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{DATA_LOSS, Plan};
+use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan};
 use crate::report;
 use crate::run::Ending;
 
@@ -78,17 +78,17 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     args.request.keep.adjust(&mut settings.policy);
     // A file that cannot be read is reported before anybody is asked for a password.
     let wanted = match &args.plan {
-        Some(path) => {
-            let plan = read_plan(path)?;
-            refuse_what_is_refused(&plan).map_err(|failure| failure.next(after_refusal(&plan)))?;
-            PlanSource::Saved(Box::new(plan))
-        }
+        Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
         None => PlanSource::Planned(args.request.request(true)?),
     };
     let connector = Connector::open(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let planned = match wanted {
-        PlanSource::Saved(plan) => planner::recheck(&connector, &settings, *plan, &args.request.accept).await?,
+        PlanSource::Saved(saved) => {
+            let today = planner::recheck(&connector, &settings, &saved.plan, &args.request.accept).await?;
+            refuse_another_plan(&saved, &today.plan)?;
+            today
+        }
         PlanSource::Planned(request) => planner::plan(&connector, &settings, &request).await?,
     };
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
@@ -153,16 +153,41 @@ pub(super) async fn run_planned(
 
 /// Where the plan comes from.
 enum PlanSource {
-    Saved(Box<Plan>),
+    Saved(Box<SavedPlan>),
     Planned(planner::Request),
 }
 
-fn read_plan(path: &std::path::Path) -> Result<Plan, Failure> {
-    let bytes = read_file(path)?;
-    serde_json::from_slice(&bytes).map_err(|error| {
-        Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display()))
-            .next("schema plan --out FILE")
-    })
+fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
+    let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {
+        Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display())).next(SAVE_ANEW)
+    })?;
+    let edited =
+        || Failure::refused("The saved plan is incomplete or was edited. Nothing was changed.").next(SAVE_ANEW);
+    let saved = saved.ok_or_else(edited)?;
+    refuse_what_is_refused(&saved.plan).map_err(|failure| failure.next(after_refusal(&saved.plan)))?;
+    Ok(saved)
+}
+
+const SAVE_ANEW: &str = "schema plan --out FILE";
+
+/// A saved plan was reviewed. Today's plan runs in its place only where it does the same, or a person has seen the difference.
+fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
+    let (text, differences, next) = match saved.difference(today) {
+        None => return Ok(()),
+        Some(Difference::Replanned(_)) if today.accepts(REPLANNED) => return Ok(()),
+        Some(Difference::Replanned(differences)) => (
+            "An earlier version made this plan. Its statements were planned anew, and would run in another way. Nothing was \
+             changed.",
+            differences,
+            this_command_with(&format!("--accept {REPLANNED}")),
+        ),
+        Some(Difference::Stale(changes)) => (
+            "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.",
+            changes,
+            SAVE_ANEW.to_owned(),
+        ),
+    };
+    Err(differences.into_iter().fold(Failure::refused(text), Failure::hint).next(next))
 }
 
 /// The next command after a refusal: the same with the codes that are open, where these are all that it takes.

@@ -1,15 +1,19 @@
 //! What a saved plan rests on, so that `apply --plan` can refuse a stale one and say what changed, and a seal over the
 //! whole plan, so that an edited one is recognised.
 
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{Basis, Plan};
 use crate::sql::without_secrets;
 
+/// The format of what this version stores. `fixtures/releases` has a recording of each earlier one.
+pub const FORMAT: u32 = 3;
+
 impl Basis {
     /// A basis of these parts, not yet sealed.
     fn of(parts: impl IntoIterator<Item = (String, String)>) -> Self {
-        Self { hash: String::new(), parts: parts.into_iter().collect() }
+        Self { format: FORMAT, hash: String::new(), parts: parts.into_iter().collect() }
     }
 
     /// What is different now, one sentence each; empty when the plan is not stale.
@@ -60,31 +64,25 @@ impl Plan {
     /// Says what the plan rests on, and seals it. Nothing of it may change afterwards.
     pub(crate) fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
         self.basis = Some(Basis::of(parts));
-        let hash = self.fingerprint();
-        if let (Some(basis), Some(hash)) = (&mut self.basis, hash) {
+        let hash = serde_json::to_value(&*self).map(seal_of).unwrap_or_default();
+        if let Some(basis) = &mut self.basis {
             basis.hash = hash;
         }
     }
+}
 
-    /// What the plan rests on, unless it does not say so or was edited since it was sealed.
-    pub(crate) fn sealed(&self) -> Option<&Basis> {
-        let basis = self.basis.as_ref()?;
-        (self.fingerprint()? == basis.hash).then_some(basis)
+/// The SHA-256 of a plan's JSON, in which the seal itself is empty.
+pub(super) fn seal_of(mut plan: Value) -> String {
+    if let Some(hash) = plan.pointer_mut("/basis/hash") {
+        *hash = Value::from("");
     }
-
-    /// `None` when the plan cannot be put into JSON, which then cannot have been read from it either.
-    fn fingerprint(&self) -> Option<String> {
-        let mut bare = self.clone();
-        bare.basis.as_mut()?.hash.clear();
-        let text = serde_json::to_vec(&bare).ok()?;
-        Some(Sha256::digest(&text).iter().map(|byte| format!("{byte:02x}")).collect())
-    }
+    Sha256::digest(plan.to_string()).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Policy, Rates};
+    use crate::plan::{Policy, Rates, SavedPlan};
 
     fn basis(parts: &[(&str, &str)]) -> Basis {
         Basis::of(parts.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
@@ -147,12 +145,15 @@ mod tests {
 
     fn is_genuine(plan: &serde_json::Value) -> bool {
         let text = serde_json::to_vec_pretty(plan).unwrap();
-        serde_json::from_slice::<Plan>(&text).unwrap().sealed().is_some()
+        SavedPlan::read(&text).unwrap().is_some()
     }
 
     #[test]
     fn a_saved_plan_that_nobody_touched_is_genuine() {
-        assert!(is_genuine(&sealed()));
+        let mut plan = sealed();
+        assert!(is_genuine(&plan));
+        plan.sort_all_objects();
+        assert!(is_genuine(&plan));
     }
 
     #[test]
@@ -170,6 +171,7 @@ mod tests {
             ("/accepted/0", serde_json::json!("roll-unsafe")),
             ("/wanted", serde_json::json!("auto")),
             ("/basis/parts/a", serde_json::json!("2")),
+            ("/basis/format", serde_json::json!(1)),
             ("/basis/hash", serde_json::json!("")),
         ] {
             let mut edited = sealed();

@@ -469,6 +469,9 @@ impl Plan {
 /// What a plan rests on, and the plan's seal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Basis {
+    /// The format of the version that made the plan. Formats 1 and 2 do not say it.
+    #[serde(default)]
+    pub format: u32,
     /// SHA-256 over the whole plan as JSON in which this field is empty, in hexadecimal. It shows an edited file, not
     /// one that was forged: whoever can write the file can compute it.
     pub hash: String,

@@ -212,32 +212,26 @@ pub fn nothing_to_do(texts: &[Text], way: Direction, left_out: usize) -> Failure
     }
 }
 
-/// Makes a saved plan once more, on everything that it rests on as it is today. Reads only. What comes back is the plan
-/// of today, which does what the saved one does.
+/// Makes a saved plan once more, on everything that it rests on as it is today. Reads only.
 ///
 /// `accepted` are the codes that were accepted since, besides those in the plan.
 ///
 /// # Errors
-/// The plan was edited, or is stale: something that it rests on has changed, or it would do something else today (exit 3;
-/// the hints say what), or too little can be seen (exit 4).
+/// Too little can be seen (exit 4).
 pub(crate) async fn recheck(
     connector: &Connector,
     settings: &Settings,
-    saved: Plan,
+    saved: &Plan,
     accepted: &[String],
 ) -> Result<Planned, Failure> {
-    let Some(then) = saved.sealed().cloned() else {
-        return Err(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed.")
-            .next("schema plan --out FILE"));
-    };
     let cluster = ClusterState::look(connector, settings, CATCH_UP).await?;
     let server = reference(&cluster.nodes)?;
     let profile = profile(server);
-    let named = named_again(&saved, &profile);
+    let named = named_again(saved, &profile);
     let mut seen = tables::look(connector, &named, &profile, None).await;
-    let drafts = redraft(&saved, &mut seen.catalog, &profile);
+    let drafts = redraft(saved, &mut seen.catalog, &profile);
     let node = connector.node(&cluster.spare).map_err(unseen)?;
-    let again = |catalog: &mut Catalog| Ok(redraft(&saved, catalog, &profile));
+    let again = |catalog: &mut Catalog| Ok(redraft(saved, catalog, &profile));
     let known = (&seen.before, &seen.sizes);
     let (drafts, refused, finding) = played(connector, node, settings.read_only, known, drafts, again).await?;
     seen.findings.extend(finding);
@@ -248,25 +242,7 @@ pub(crate) async fn recheck(
         check_timeout: saved.check_timeout.unwrap_or(CHECK_TIMEOUT),
         stage: Stage::BeforeRun,
     };
-    let planned = decided(connector, settings, cluster, seen, named, (drafts, refused), &choices).await?;
-    let mut changes = planned.plan.basis.as_ref().map_or_else(Vec::new, |now| then.changes(now));
-    if changes.is_empty() && !planned.plan.does_the_same(&saved) {
-        // The method and the text of each statement are parts of the basis; what is left is how they run.
-        changes.push("The statements would now be grouped or run in another way.".to_owned());
-    }
-    if changes.is_empty() {
-        return Ok(planned);
-    }
-    let stale = Failure::refused(
-        "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.",
-    );
-    let differs = |now: &&PlannedStatement| {
-        saved.statements.iter().any(|then| then.index == now.index && then.method != now.method)
-    };
-    let today = planned.plan.shown();
-    let changed = today.statements.iter().filter(differs);
-    let why = changed.map(|statement| format!("Statement {} today: {}", statement.index, statement.why()));
-    Err(changes.into_iter().chain(why).fold(stale, Failure::hint).next("schema plan --out FILE"))
+    decided(connector, settings, cluster, seen, named, (drafts, refused), &choices).await
 }
 
 /// The default timeout for queries that check rows.

@@ -1,0 +1,100 @@
+//! A plan that `plan --out` has saved, and how the plan of today differs from it.
+
+use super::basis::{FORMAT, seal_of};
+use super::{Basis, Plan, PlannedStatement};
+use crate::sql::without_secrets;
+
+/// Accepting this code runs today's plan in the place of one that an earlier version has saved.
+pub(crate) const REPLANNED: &str = "replanned";
+
+/// A saved plan whose seal holds.
+#[derive(Clone, Debug)]
+pub(crate) struct SavedPlan {
+    pub(crate) plan: Plan,
+    basis: Basis,
+}
+
+/// What is different today, one sentence each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Difference {
+    /// The cluster, the tables or the policy have changed.
+    Stale(Vec<String>),
+    /// They have not. An earlier version made the plan, and this one would run it in another way.
+    Replanned(Vec<String>),
+}
+
+impl SavedPlan {
+    /// `None` where the seal is missing or broken.
+    ///
+    /// # Errors
+    /// When the file is no plan.
+    pub(crate) fn read(file: &[u8]) -> Result<Option<Self>, serde_json::Error> {
+        let plan: Plan = serde_json::from_slice(file)?;
+        // Another version has sealed other fields. And a tool may have sorted the keys of this version's file.
+        let seals = [serde_json::from_slice(file)?, serde_json::to_value(&plan)?].map(seal_of);
+        let basis = plan.basis.clone().filter(|basis| seals.contains(&basis.hash));
+        Ok(basis.map(|basis| Self { plan, basis }))
+    }
+
+    /// `None` where today's plan of the same statements does what this one does.
+    pub(crate) fn difference(&self, today: &Plan) -> Option<Difference> {
+        let mut now = today.basis.clone().unwrap_or_else(|| self.basis.clone());
+        let mut then = self.basis.clone();
+        let is_earlier = then.format < FORMAT;
+        if is_earlier {
+            // It looked at less than this version does, and what it decided is compared below.
+            then.parts.retain(|name, _| !name.starts_with("statement ") && !name.starts_with("method of statement "));
+            now.parts.retain(|name, _| then.parts.contains_key(name));
+        }
+        let mut changes = then.changes(&now);
+        if is_earlier && changes.is_empty() {
+            let steps = self.other_steps(today);
+            return (!steps.is_empty()).then_some(Difference::Replanned(steps));
+        }
+        if changes.is_empty() && !today.does_the_same(&self.plan) {
+            // The method and the text of each statement are parts of the basis; what is left is how they run.
+            changes.push(OTHER_PASSES.to_owned());
+        }
+        let has_other_method =
+            |now: &&PlannedStatement| self.plan.statement(now.index).is_some_and(|then| then.method != now.method);
+        let today = today.shown();
+        let changed = today.statements.iter().filter(has_other_method);
+        changes.extend(changed.map(|statement| format!("Statement {} today: {}", statement.index, statement.why())));
+        (!changes.is_empty()).then_some(Difference::Stale(changes))
+    }
+
+    /// Where today's plan would send something else to the cluster.
+    fn other_steps(&self, today: &Plan) -> Vec<String> {
+        let mut found = Vec::new();
+        for (then, now) in self.plan.statements.iter().zip(&today.statements).filter(|(_, now)| !now.idle) {
+            for ((what, before), (_, after)) in steps(then).into_iter().zip(steps(now)).filter(|(a, b)| a != b) {
+                let [before, after] = [&before, &after].map(|text| without_secrets(text));
+                found.push(format!("Statement {}, {what}. Saved: {before}. Today: {after}.", now.index));
+            }
+        }
+        if found.is_empty() && self.plan.passes != today.passes {
+            found.push(OTHER_PASSES.to_owned());
+        }
+        found
+    }
+}
+
+const OTHER_PASSES: &str = "The statements would now be grouped or run in another way.";
+
+/// What a run does for a statement, by name. Words that only explain it are left out: every version has its own.
+fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
+    let or_none = |text: Option<String>| text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned());
+    let guards = statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));
+    let watches = statement.watches.iter().flat_map(|watch| &watch.triggers);
+    let triggers: Vec<&str> = guards.chain(watches).map(|trigger| trigger.create.as_str()).collect();
+    let sweeps: Vec<&str> = statement.again.iter().map(|sweep| sweep.sql.as_str()).collect();
+    [
+        ("method", statement.method.name().to_owned()),
+        ("text", statement.execute.clone()),
+        ("database", or_none(statement.database.clone())),
+        ("triggers", or_none(Some(triggers.join("; ")))),
+        ("repeated backfill", or_none(Some(sweeps.join("; ")))),
+        ("conversion window", or_none(statement.conversion_window.as_ref().map(|window| window.setting.clone()))),
+        ("rollback", or_none(statement.way_back.as_ref().and_then(|rollback| rollback.sql.clone()))),
+    ]
+}
