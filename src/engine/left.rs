@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::gtid::Reserved;
 use super::journal_writer::FoundRun;
 use crate::balancer::FleetSaved;
+use crate::ddl::ast::Kind;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
 use crate::run::{Record, RunPlan, State};
@@ -33,7 +35,7 @@ impl Left {
             let text = format!("The {what} of run {} in the journal cannot be read: {error}.", found.run.id);
             Failure::new(ExitCode::Unknown, text).hint(OTHER_VERSION)
         };
-        let plan: Plan = serde_json::from_value(found.run.plan.clone()).map_err(|error| broken("plan", error))?;
+        let plan: Plan = stored_plan(&found.run.plan).map_err(|error| broken("plan", error))?;
         let Some((_, _, body)) = &found.last else {
             return Ok(Self { plan, state: None, rotation: BTreeMap::new(), gtids: None });
         };
@@ -43,12 +45,12 @@ impl Left {
         let mut rotation = BTreeMap::new();
         for (node, saved) in body.get("rotation").and_then(Value::as_object).into_iter().flatten() {
             let saved = serde_json::from_value(saved.clone()).map_err(|error| {
-                Failure::refused(format!(
-                "The journal's record of the balancer state of node {node} before run {} drained it cannot be read: \
-                 {error}. Nothing was changed, and the node may be out of rotation.",
-                found.run.id
-            ))
-            .hint(OTHER_VERSION)
+                let text = format!(
+                    "The journal's record of the balancer state of node {node} before run {} drained it cannot be \
+                     read: {error}. Nothing was changed, and the node may be out of rotation.",
+                    found.run.id
+                );
+                Failure::refused(text).hint(OTHER_VERSION)
             })?;
             rotation.insert(node.clone(), saved);
         }
@@ -94,6 +96,23 @@ impl Left {
         }
         Ok(saved)
     }
+}
+
+/// The plan of a run. Its fingerprints in the journal must be compared with those of the same objects. Format 1 does not say
+/// which: it took the whole database, except for statements on one table.
+fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
+    use Kind::*;
+    let mut plan = Plan::deserialize(stored)?;
+    for (at, statement) in plan.statements.iter_mut().enumerate() {
+        if stored["statements"][at].get("reaches_others").is_none() {
+            let on_one_table = matches!(statement.kind, CreateTable | AlterTable | CreateIndex | DropIndex)
+                || matches!(statement.kind, OptimizeTable | AnalyzeTable | RepairTable | TruncateTable)
+                || matches!(statement.kind, CreateView | AlterView | CreateSequence | AlterSequence);
+            let may_rename = statement.clauses().any(|clause| matches!(clause, "rename_table" | "rename" | "opaque"));
+            statement.reaches_others = !on_one_table || may_rename;
+        }
+    }
+    Ok(plan)
 }
 
 #[cfg(test)]
