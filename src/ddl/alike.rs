@@ -7,12 +7,10 @@
 //! was measured on 10.11.19; `tests/live/alike.rs` holds it.
 
 use super::Reason;
-use super::ast::{
-    AlterTable, BaseType, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement, is_clock,
-};
+use super::ast::{AlterTable, BaseType, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement};
 use super::compat::render::{definition, qualified};
 use super::model::{Column, ColumnDefault, Key, Table};
-use crate::sql::{Dialect, Span, TokenKind, quote_name, tokens};
+use crate::sql::{Dialect, Function, Span, TokenKind, quote_name, tokens};
 
 /// A statement that makes the nodes' rows differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +56,7 @@ pub(crate) fn reads_fraction(expression: &str, dialect: Dialect) -> bool {
     let seen: Vec<&str> = tokens(expression, dialect).iter().map(|token| token.text(expression)).collect();
     seen.windows(3).any(|three| {
         let digits = three[2].parse::<u32>().is_ok_and(|digits| digits > 0);
-        is_clock(&three[0].to_ascii_lowercase()) && three[1] == "(" && digits
+        Function::Clock.has(three[0]) && three[1] == "(" && digits
     })
 }
 

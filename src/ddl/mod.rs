@@ -28,7 +28,6 @@ pub(crate) use compat::{preparation, rejections};
 pub use judgement::{Algorithm, Compatibility, Condition, Flow, Lock, Reason, Refusal, Verdict};
 pub use kept::{Kept, Label, Term, moment, purged, restored};
 pub(crate) use kept::{foreign_keys_again, indexes_again, keep_column, keep_table, release};
-pub(crate) use knowledge::gives_one_value;
 pub use loss::{Fit, Instead, Loss, Lost, fit, losses};
 pub(crate) use new_columns::{NEW_COLUMN_PREFIX, new_columns};
 pub use new_columns::{NewColumns, Shadowed};

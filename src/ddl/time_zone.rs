@@ -4,9 +4,9 @@
 //! `tests/live/alike.rs` holds them.
 
 use super::Moves;
-use super::ast::{BaseType, Body, CreateSource, Kind, Operation, PartitionMethod, Statement, is_clock};
+use super::ast::{BaseType, Body, CreateSource, Kind, Operation, PartitionMethod, Statement};
 use super::model::{Applied, Column, ColumnDefault, ColumnId, Table};
-use crate::sql::{Dialect, tokens};
+use crate::sql::{Dialect, Function, tokens};
 
 /// What depends on the time zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +125,8 @@ fn in_rows(before: &Table, after: &Table, moves: Moves, dialect: Dialect) -> Opt
             return Some(ZoneUse::of_rows(format!("what `{}` holds", new.name)));
         }
     }
-    let calls = |text: &str| tokens(text, dialect).iter().any(|token| uses_zone(&token.text(text).to_lowercase()));
+    let calls =
+        |text: &str| tokens(text, dialect).iter().any(|token| Function::UsesZone.has(&token.text(text).to_lowercase()));
     let mut checks = after.checks.iter().filter(|_| reads_rows);
     let check = checks.find(|check| reads_moment(after, &check.columns) || calls(&check.text))?;
     Some(ZoneUse::of_rows(format!("which rows satisfy `{}`", check.name)))
@@ -148,7 +149,7 @@ fn is_filled_in_zone(table: &Table, new: &Column) -> bool {
         }
         ColumnDefault::Expression { columns, functions, .. } => {
             let read: Vec<ColumnId> = columns.iter().filter_map(|name| Some(table.column(name)?.id)).collect();
-            reads_moment(table, &read) || functions.iter().any(|name| uses_zone(name))
+            reads_moment(table, &read) || functions.iter().any(|name| Function::UsesZone.has(name))
         }
         ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_) => false,
     }
@@ -156,15 +157,11 @@ fn is_filled_in_zone(table: &Table, new: &Column) -> bool {
 
 fn is_computed_in_zone(table: &Table, column: &Column) -> bool {
     let inputs = table.inputs_of(column);
-    let calls = |one: &Column| one.generated.iter().flat_map(|by| &by.functions).any(|name| uses_zone(name));
+    let calls =
+        |one: &Column| one.generated.iter().flat_map(|by| &by.functions).any(|name| Function::UsesZone.has(name));
     inputs.into_iter().chain([column]).any(|one| is_timestamp(one) || calls(one))
 }
 
 fn reads_moment(table: &Table, columns: &[ColumnId]) -> bool {
     columns.iter().filter_map(|id| table.column_by_id(*id)).any(|column| is_computed_in_zone(table, column))
-}
-
-/// Whether a built-in function, its name in lower case, reads the zone of the session. Definitions call no others.
-fn uses_zone(function: &str) -> bool {
-    is_clock(function) && !function.starts_with("utc_") || matches!(function, "from_unixtime" | "sysdate")
 }

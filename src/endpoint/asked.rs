@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::ddl::ast::{Body, Class, Kind, ObjectName};
 use crate::queries::{self, Name, Verb};
-use crate::sql::{self, Dialect, TokenKind};
+use crate::sql::{self, Dialect, Function, TokenKind};
 
 /// What a statement asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,14 +90,12 @@ pub(super) fn asked(text: &str, dialect: Dialect) -> Asked {
 
 /// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
 fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
-    /// Besides the first one they say who runs the statement.
-    const OWN: &[&str] =
-        &["RETURNING", "CONNECTION_ID", "CURRENT_ROLE", "CURRENT_USER", "SESSION_USER", "SYSTEM_USER", "USER"];
     let change = queries::change(text, dialect)?;
     let many = matches!(change.verb, Verb::Update | Verb::Delete) || change.divisible.is_ok();
     let is_own = |token: &sql::Token| {
         matches!(token.kind, TokenKind::Variable | TokenKind::Punct(b'?'))
-            || OWN.iter().any(|word| token.is_word(text, word))
+            || token.is_word(text, "RETURNING")
+            || token.kind == TokenKind::Word && Function::Caller.has(token.text(text))
     };
     let any_session = !change.needs_session && !sql::tokens(text, dialect).iter().any(is_own);
     (many && any_session).then_some(change.named)

@@ -4,7 +4,7 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
 use crate::queries::sets_sequence;
-use crate::sql::{self, Dialect, TokenKind};
+use crate::sql::{self, Dialect, Function, TokenKind};
 
 /// What a statement is to a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,126 +173,24 @@ fn sets_variables(text: &str, dialect: Dialect) -> bool {
     })
 }
 
-/// Words that an opening parenthesis may follow, and aggregates.
+/// Words of a query that an opening parenthesis may follow.
+#[rustfmt::skip]
 const WORDS: &[&str] = &[
-    "all",
-    "and",
-    "any",
-    "as",
-    "avg",
-    "between",
-    "by",
-    "count",
-    "distinct",
-    "else",
-    "exists",
-    "from",
-    "group_concat",
-    "having",
-    "in",
-    "join",
-    "like",
-    "max",
-    "min",
-    "not",
-    "on",
-    "or",
-    "over",
-    "select",
-    "sum",
-    "then",
-    "union",
-    "using",
-    "values",
-    "when",
-    "where",
-    "version",
-    "uuid",
-    "rand",
-    "lastval",
+    "all", "and", "any", "as", "between", "by", "distinct", "else", "exists", "from", "having", "in", "join", "like",
+    "not", "on", "or", "over", "select", "then", "union", "using", "values", "when", "where",
+];
+
+/// The same of other statements, and of types.
+#[rustfmt::skip]
+const MORE_WORDS: &[&str] = &[
+    "against", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float", "group",
+    "if", "in", "index", "int", "interval", "is", "key", "limit", "match", "nchar", "numeric", "partition", "regexp",
+    "rlike", "row", "set", "signed", "table", "unsigned", "update", "value", "varbinary", "varchar", "with", "xor",
 ];
 
 /// What a text does besides reading: it calls a stored function, takes a lock or a number of a sequence, waits, or writes
 /// a file. `None` where it only reads, so that it can be evaluated for a plan.
 pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
-    /// Built-in functions that only read, besides those that [`gives_one_value`](crate::ddl::gives_one_value) knows.
-    const READ: &[&str] = &[
-        "bit_and",
-        "bit_or",
-        "bit_xor",
-        "cume_dist",
-        "dense_rank",
-        "first_value",
-        "found_rows",
-        "json_arrayagg",
-        "json_objectagg",
-        "json_table",
-        "lag",
-        "last_insert_id",
-        "last_value",
-        "lastval",
-        "lead",
-        "median",
-        "nth_value",
-        "ntile",
-        "percent_rank",
-        "percentile_cont",
-        "percentile_disc",
-        "rank",
-        "row_count",
-        "row_number",
-        "std",
-        "stddev",
-        "stddev_pop",
-        "stddev_samp",
-        "sys_guid",
-        "sysdate",
-        "utc_timestamp",
-        "uuid_short",
-        "var_pop",
-        "var_samp",
-        "variance",
-    ];
-    /// Words besides [`WORDS`] that an opening parenthesis may follow.
-    const MORE: &[&str] = &[
-        "against",
-        "bigint",
-        "case",
-        "columns",
-        "datetime",
-        "dec",
-        "decimal",
-        "div",
-        "double",
-        "except",
-        "float",
-        "group",
-        "if",
-        "in",
-        "index",
-        "int",
-        "interval",
-        "is",
-        "key",
-        "limit",
-        "match",
-        "nchar",
-        "numeric",
-        "partition",
-        "regexp",
-        "rlike",
-        "row",
-        "set",
-        "signed",
-        "table",
-        "unsigned",
-        "update",
-        "value",
-        "varbinary",
-        "varchar",
-        "with",
-        "xor",
-    ];
     let tokens = sql::tokens(text, dialect);
     let token_at = |at: Option<usize>| tokens.get(at?);
     let is = |at, words: &[&str]| token_at(at).is_some_and(|token| token.is_any(text, words));
@@ -308,10 +206,10 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
         // A name in quotes is never that of a built-in function.
         let known = !of_another
             && token.kind == TokenKind::Word
-            && (crate::ddl::gives_one_value(&name)
+            && (Function::OneValue.has(&name)
                 || WORDS.contains(&name.as_str())
-                || READ.contains(&name.as_str())
-                || MORE.contains(&name.as_str()));
+                || Function::ReadsOnly.has(&name)
+                || MORE_WORDS.contains(&name.as_str()));
         if calls && !known {
             return Some(format!("calls `{name}`"));
         }
@@ -363,17 +261,6 @@ fn for_one_node(text: &str) -> Option<Reason> {
 
 /// Why a query cannot be left out: it keeps what it reads in a file, or calls something that may write.
 fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
-    /// Locks of a name hold on one node only; the run's own lease holds in the whole cluster. What sets a sequence is run in its place.
-    const LEFT_OUT: &[&str] = &[
-        "get_lock",
-        "release_lock",
-        "release_all_locks",
-        "is_free_lock",
-        "is_used_lock",
-        "sleep",
-        "setval",
-        "nextval",
-    ];
     const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
     let tokens = sql::tokens(text, dialect);
     let refuse = |text: String| Some(Reason::new("query-refused", text));
@@ -390,8 +277,7 @@ fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
         }
         let calls = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'('));
         let name = token.unquoted(text, dialect).to_lowercase();
-        let known =
-            crate::ddl::gives_one_value(&name) || WORDS.contains(&name.as_str()) || LEFT_OUT.contains(&name.as_str());
+        let known = Function::OneValue.has(&name) || WORDS.contains(&name.as_str()) || Function::Harmless.has(&name);
         if calls && !known {
             return refuse(format!(
                 "It calls `{name}`, which may change rows. Call it in an INSERT or UPDATE, or leave it out."

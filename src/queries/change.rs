@@ -5,10 +5,9 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
 
 use super::SessionUse;
-use super::divide::{self, AGGREGATES, Divisible, WhyNotDivisible};
+use super::divide::{self, Divisible, WhyNotDivisible};
 use super::syntax::{Name, name, parse, targets};
-use crate::ddl::ast::is_volatile;
-use crate::sql::{Dialect, Token, find_outside, spliced, text_of, tokens};
+use crate::sql::{Dialect, Function, Token, find_outside, spliced, text_of, tokens};
 
 /// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -135,7 +134,7 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
 fn has_volatile(update: &ast::Update) -> bool {
     a_value_has(
         update,
-        &|expr| matches!(expr, Expr::Function(function) if is_volatile(&function.name.to_string().to_lowercase())),
+        &|expr| matches!(expr, Expr::Function(function) if Function::Volatile.has(&function.name.to_string())),
     )
 }
 
@@ -279,8 +278,7 @@ impl Visitor for StatementFacts {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         if let Expr::Function(function) = expr {
-            let name = function.name.to_string().to_ascii_lowercase();
-            self.aggregates |= function.over.is_some() || AGGREGATES.contains(&name.as_str());
+            self.aggregates |= function.over.is_some() || Function::Aggregate.has(&function.name.to_string());
         }
         ControlFlow::Continue(())
     }

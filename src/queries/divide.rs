@@ -15,9 +15,7 @@ use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, Tabl
 
 use super::SessionUse;
 use super::syntax::{Name, factors, name, targets};
-use crate::ddl::ast::is_volatile;
-use crate::ddl::gives_one_value;
-use crate::sql::{Dialect, Lexer, TokenKind, tokens};
+use crate::sql::{Dialect, Function, Lexer, TokenKind, tokens};
 
 /// How a statement may be divided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +101,7 @@ fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
         "found_rows" | "lastval" | "setval" => false,
         "default" | "row" => true,
         // An aggregate of the statement's own query was seen before; this one stands in a subquery.
-        name => gives_one_value(name) || is_volatile(name) || AGGREGATES.contains(&name),
+        name => [Function::OneValue, Function::Volatile, Function::Aggregate].iter().any(|kind| kind.has(name)),
     }
 }
 
@@ -234,28 +232,6 @@ fn first_table(query: &Query) -> Option<JoinedTable> {
     let first = tables.first().filter(|_| plain)?;
     one_of(&tables, first.shown.as_deref().unwrap_or(&first.name.1))
 }
-
-/// Functions that gather rows, in lower case.
-pub(super) const AGGREGATES: &[&str] = &[
-    "avg",
-    "bit_and",
-    "bit_or",
-    "bit_xor",
-    "count",
-    "group_concat",
-    "json_arrayagg",
-    "json_objectagg",
-    "max",
-    "min",
-    "std",
-    "stddev",
-    "stddev_pop",
-    "stddev_samp",
-    "sum",
-    "var_pop",
-    "var_samp",
-    "variance",
-];
 
 #[cfg(test)]
 mod tests {

@@ -2,13 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::ddl::ast::{Kind, is_volatile};
-use crate::sql::{Dialect, Span, Token, TokenKind, body, replaced, tokens};
-
-/// Functions whose value is left by an earlier statement of the session.
-const LEFT_BEHIND: &[&str] = &["FOUND_ROWS", "LASTVAL", "LAST_INSERT_ID", "ROW_COUNT"];
-/// Volatile functions that give the same in every session of one run.
-const OF_THE_RUN: &[&str] = &["current_role", "current_user", "database", "schema", "session_user", "user", "version"];
+use crate::ddl::ast::Kind;
+use crate::sql::{Dialect, Function, Span, Token, TokenKind, body, replaced, tokens};
 
 /// How a text uses its session. Variables are the user's own, in lower case and without `@`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,9 +48,10 @@ impl SessionUse {
             }
             let word = token.text(sql).to_ascii_lowercase();
             let is_called = punct(at + 1, b'(') || word.starts_with("current_");
-            let looks_back = is_called && token.is_any(sql, LEFT_BEHIND);
+            let looks_back = is_called && Function::LooksBack.has(&word);
             found.looks_back |= looks_back;
-            found.is_volatile |= is_called && !looks_back && is_volatile(&word) && !OF_THE_RUN.contains(&word.as_str());
+            found.is_volatile |=
+                is_called && !looks_back && Function::Volatile.has(&word) && !Function::OfTheRun.has(&word);
             found.reads_tables |= word == "from";
         }
         found

@@ -22,7 +22,6 @@ pub use create::{
     CreateIndex, CreateSource, CreateTable, CreateView, DatabaseDef, DropIndex, DropObjects, SequenceDef,
 };
 pub use expr::{Expr, ExprFacts};
-pub(crate) use expr::{is_clock, is_volatile};
 pub use json::ClauseSummary;
 pub use key::{CheckDef, ForeignKeyDef, IndexType, KeyDef, KeyOption, KeyPart, KeyType, References, ReferentialAction};
 pub use kind::{Class, Kind};

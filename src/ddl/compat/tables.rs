@@ -9,10 +9,10 @@ use super::keys;
 use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
-use crate::ddl::ast::{GeneratedKind, is_volatile};
+use crate::ddl::ast::GeneratedKind;
 use crate::ddl::model::{Column, ColumnDefault, Table};
 use crate::ddl::profile::ServerProfile;
-use crate::sql::ServerVersion;
+use crate::sql::{Function, ServerVersion};
 
 /// From this version on appliers fill in the default of a long column: seen on 11.8.6, and not on 10.11.19.
 const LONG_DEFAULTS_FILLED: ServerVersion = ServerVersion::new(11, 8, 0);
@@ -134,7 +134,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         return;
     }
     if let Some(generated) = &new.generated {
-        if generated.functions.iter().any(|function| is_volatile(function)) {
+        if generated.functions.iter().any(|function| Function::Volatile.has(function)) {
             sides.never(
                 Differs,
                 Differs,

@@ -4,7 +4,6 @@
 mod bugs;
 mod facts;
 mod features;
-mod functions;
 mod rules;
 mod words;
 
@@ -13,7 +12,6 @@ pub(crate) use bugs::{bug_of, known_bugs};
 pub use facts::{Fact, FactSet, Known};
 pub use features::Feature;
 pub(crate) use features::features;
-pub(crate) use functions::gives_one_value;
 pub use rules::{Asks, RULES, Rule, Versions};
 pub(crate) use rules::{INSTANT_BLOCKERS, LOCKS};
 pub(crate) use words::reserved_since;

@@ -4,98 +4,7 @@ use super::{Scene, names};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{BaseType, CheckDef, ColumnDef, DefaultValue, Expr, GeneratedKind, Kind};
 use crate::ddl::model::{Column, ColumnDefault, Generated, Table, same_name};
-use crate::sql::{Dialect, Token, TokenKind, tokens};
-
-/// Functions that no definition takes. Measured on 10.11.19 and 11.8. Sorted.
-const NOWHERE: &[&str] = &[
-    "avg",
-    "benchmark",
-    "bit_and",
-    "bit_or",
-    "bit_xor",
-    "count",
-    "found_rows",
-    "get_lock",
-    "group_concat",
-    "is_free_lock",
-    "is_used_lock",
-    "json_arrayagg",
-    "json_objectagg",
-    "last_insert_id",
-    "load_file",
-    "master_pos_wait",
-    "max",
-    "min",
-    "name_const",
-    "release_lock",
-    "row_count",
-    "row_number",
-    "sleep",
-    "stddev",
-    "sum",
-    "value",
-    "variance",
-];
-
-/// Functions of the session and the clock, which checks and stored columns do not take. Measured likewise. Sorted.
-const OF_THE_MOMENT: &[&str] = &[
-    "connection_id",
-    "curdate",
-    "current_date",
-    "current_role",
-    "current_time",
-    "current_timestamp",
-    "current_user",
-    "curtime",
-    "database",
-    "date_format",
-    "dayname",
-    "from_unixtime",
-    "localtime",
-    "localtimestamp",
-    "now",
-    "rand",
-    "random_bytes",
-    "schema",
-    "session_user",
-    "sys_guid",
-    "sysdate",
-    "system_user",
-    "user",
-    "utc_date",
-    "utc_time",
-    "utc_timestamp",
-    "uuid",
-    "uuid_short",
-    "version",
-];
-
-/// Functions whose value differs with the spaces at the end of a CHAR. Measured on 10.11.19. Sorted.
-const SEES_SPACES: &[&str] = &[
-    "ascii",
-    "char_length",
-    "coalesce",
-    "concat",
-    "concat_ws",
-    "crc32",
-    "greatest",
-    "hex",
-    "ifnull",
-    "left",
-    "length",
-    "locate",
-    "lower",
-    "lpad",
-    "ltrim",
-    "md5",
-    "nullif",
-    "replace",
-    "reverse",
-    "right",
-    "sha1",
-    "substr",
-    "upper",
-];
+use crate::sql::{Dialect, Function, Token, TokenKind, tokens};
 
 /// Functions of other databases, which no definition can have made as a stored function either, and what to call
 /// instead. Sorted.
@@ -180,10 +89,10 @@ fn calls(scene: &Scene<'_>, expr: &Expr, place: Place, found: &mut Vec<Refusal>)
                 ELSEWHERE[index].1
             );
             found.push(Refusal::fit(expr.span, text));
-        } else if NOWHERE.binary_search(&function.as_str()).is_ok() {
+        } else if Function::NotInDefinitions.has(function) {
             let text = format!("{} does not take {}().", capital(place.name()), function.to_uppercase());
             found.push(Refusal::fit(expr.span, text));
-        } else if passing && OF_THE_MOMENT.binary_search(&function.as_str()).is_ok() {
+        } else if passing && Function::NotStored.has(function) {
             let text = format!(
                 "{} does not take {}, which another moment or session would answer otherwise.",
                 capital(place.name()),
@@ -235,7 +144,7 @@ pub(super) fn defined(scene: &Scene<'_>, def: &ColumnDef, after: &Table, found: 
 /// an operator may compare without the spaces.
 pub(super) fn padded<'t>(scene: &Scene<'_>, column: &Column, table: &'t Table) -> Option<&'t Column> {
     let generated = column.generated.as_ref()?;
-    let measured = |function: &String| SEES_SPACES.binary_search(&function.as_str()).is_ok();
+    let measured = |function: &String| Function::SeesSpaces.has(function);
     let copied = generated.functions.is_empty() && column.data_type.base == BaseType::Char;
     if copied || !generated.functions.iter().all(measured) || !only_calls(generated, scene.profile.settings.dialect) {
         return None;

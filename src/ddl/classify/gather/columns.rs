@@ -5,9 +5,10 @@ use super::keys::clustered_key;
 use super::{Change, places_by_value, plain_text, redefines, seen};
 use crate::ddl::ast::{BaseType, GeneratedKind, Ident, Operation};
 use crate::ddl::classify::types::{self, TypeChange};
-use crate::ddl::knowledge::{Fact, Known, gives_one_value};
+use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnDefault, ColumnId, Generated, Key, Table};
 use crate::ddl::profile::ServerProfile;
+use crate::sql::Function;
 
 pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
@@ -69,7 +70,7 @@ fn added_default(known: &mut Known, profile: &ServerProfile, column: &Column) {
         if *volatile && !profile.is_strict() && !takes_any(&column.data_type.base) {
             known.allow(Fact::AddsWithRowDefault);
         }
-        let differs = functions.iter().any(|function| !gives_one_value(function));
+        let differs = functions.iter().any(|function| !Function::OneValue.has(function));
         known.insert_if(!columns.is_empty() || *user_variables || differs, Fact::AddsWithRowDefault);
         let of_sequence = |function: &String| matches!(function.as_str(), "nextval" | "lastval" | "setval");
         known.insert_if(functions.iter().any(of_sequence), Fact::DefaultsToSequence);
