@@ -42,6 +42,7 @@ mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
 mod referee;
+mod releases;
 mod report;
 mod resume;
 mod rows;
@@ -69,6 +70,7 @@ fn areas() -> Vec<Trial> {
         uses::tests(),
         compat::tests(),
         sites::tests(),
+        releases::tests(),
         referee::tests(),
         faults::tests(),
         conversion::tests(),

@@ -111,6 +111,11 @@ impl Running {
         false
     }
 
+    /// Reads one event. False when the program has ended.
+    pub fn next_event(&mut self) -> bool {
+        self.lines.next().and_then(Result::ok).map(|line| self.read.push(line)).is_some()
+    }
+
     pub fn signal(&self, signal: Signal) {
         kill(Pid::from_raw(self.child.id().cast_signed()), signal).unwrap();
     }

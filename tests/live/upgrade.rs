@@ -34,16 +34,16 @@ fn releases() -> Option<&'static [String; 2]> {
     RELEASES.as_ref().unwrap().as_ref()
 }
 
-fn old() -> &'static str {
+pub fn old() -> &'static str {
     &releases().unwrap()[0]
 }
 
-fn new() -> &'static str {
+pub fn new() -> &'static str {
     &releases().unwrap()[1]
 }
 
 /// Runs a test where there is something to upgrade from and to.
-async fn with_two(body: impl AsyncFnOnce() -> Result<(), Error>) -> Result<Completion, Error> {
+pub async fn with_two(body: impl AsyncFnOnce() -> Result<(), Error>) -> Result<Completion, Error> {
     if releases().is_none() {
         return Ok(Completion::ignored_with(NOT_TWO));
     }
@@ -64,12 +64,12 @@ pub fn tests() -> Vec<Trial> {
 }
 
 /// A cluster of the old version, with commands that install and start servers.
-struct Site {
-    sandbox: Scoped,
+pub struct Site {
+    pub sandbox: Scoped,
 }
 
 impl Site {
-    async fn up(name: &str, extra_my_cnf: &str) -> Self {
+    pub async fn up(name: &str, extra_my_cnf: &str) -> Self {
         let server_dir = servers::fetched(old()).unwrap();
         let folder = server_dir.parent().unwrap().display().to_string();
         let options = Options { server_dir: Some(server_dir), extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
@@ -83,7 +83,7 @@ impl Site {
         site
     }
 
-    fn script(&self) -> PathBuf {
+    pub fn script(&self) -> PathBuf {
         self.sandbox.dir().join("site.sh")
     }
 
@@ -170,7 +170,7 @@ impl Site {
     }
 
     /// Every node is Synced, in rotation, not desynced, and runs this version.
-    async fn assert_all_on(&self, version: &str) {
+    pub async fn assert_all_on(&self, version: &str) {
         assert_eq!(self.versions().await, [version; 3]);
         for node in self.sandbox.nodes() {
             assert_eq!(node.status("wsrep_local_state_comment").await.unwrap().as_deref(), Some("Synced"));

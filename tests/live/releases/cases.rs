@@ -1,0 +1,163 @@
+//! One migration for each method. A release saves its plan, finishes it, and is killed in the middle of it.
+
+use std::path::PathBuf;
+
+use galera_schema::sandbox::{Node, Sandbox};
+
+use crate::running::{assert_all_home, definition};
+use crate::support::{database, schema};
+
+pub struct Case {
+    pub name: &'static str,
+    /// The first format with this method.
+    pub since: u32,
+    /// Lines under `[policy]`.
+    policy: &'static str,
+    options: &'static [&'static str],
+    sql: &'static str,
+    rows: u32,
+    /// Gives a row on the second node when the run is half-way.
+    pub half_way: &'static str,
+}
+
+pub const CASES: &[Case] = &[
+    Case {
+        name: "toi",
+        since: 1,
+        policy: "",
+        options: &[],
+        sql: "SET foreign_key_checks = 0; ALTER TABLE t ADD COLUMN added INT",
+        rows: 20,
+        half_way: "select 1 from information_schema.columns where table_schema = 'app' and column_name = 'added'",
+    },
+    Case {
+        name: "rsu",
+        since: 1,
+        policy: "",
+        options: &["--method", "rsu"],
+        sql: "ALTER TABLE t ADD INDEX by_note (note)",
+        rows: 20,
+        half_way: "select 1 from information_schema.statistics where table_schema = 'app' and index_name = 'by_note'",
+    },
+    Case {
+        name: "rsu-conversion",
+        since: 1,
+        policy: "",
+        options: &["--method", "rsu", "--accept", "conversion-window,values-fit-old-type"],
+        sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
+        rows: 20,
+        half_way: "select 1 from information_schema.columns where table_schema = 'app' and data_type = 'bigint'",
+    },
+    Case {
+        name: "pt-osc",
+        since: 1,
+        policy: "",
+        options: &["--method", "pt-osc"],
+        sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
+        rows: 20,
+        half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+    },
+    Case {
+        name: "rsu-guards",
+        since: 2,
+        policy: "",
+        options: &["--method", "rsu"],
+        sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
+        rows: 20,
+        half_way: "select 1 from information_schema.columns where table_schema = 'app' and data_type = 'bigint'",
+    },
+    Case {
+        name: "new-column",
+        since: 2,
+        policy: "forbid = ['toi', 'split', 'rsu', 'pt-osc']",
+        options: &[],
+        sql: "ALTER TABLE t MODIFY n VARCHAR(20) NOT NULL",
+        rows: 20,
+        half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+    },
+    Case {
+        name: "rows",
+        since: 2,
+        policy: "",
+        options: &[],
+        sql: "UPDATE t SET n = n + 1",
+        // So many that it runs in chunks.
+        rows: 70_000,
+        half_way: "select 1 from app.t where n > id and id = 1",
+    },
+];
+
+/// Makes `t`, as every case finds it.
+pub async fn set_up(sandbox: &Sandbox, name: &str, rows: u32) {
+    database(sandbox, name).await;
+    let table = "create table t (id int primary key, n int not null, note varchar(20)) default charset = latin1";
+    for sql in [table, &fill(rows, 0), "analyze table t"] {
+        sandbox.nodes()[0].execute_in(name, sql).await.unwrap();
+    }
+}
+
+/// Fills `t`. So many rows from the first on have been through the backfill of the case `rows`.
+pub fn fill(rows: u32, changed: u32) -> String {
+    let values = format!("seq, seq + (seq <= {changed}), if(seq < 9, concat('note ', seq), null)");
+    format!("insert into t select {values} from seq_1_to_{rows}")
+}
+
+/// A checksum of the rows of `t`.
+pub async fn checksum(node: &Node, database: &str) -> String {
+    let sum = format!("select concat(count(*), ' ', sum(crc32(concat_ws('|', id, n, note)))) from {database}.t");
+    node.value(&format!("set statement wsrep_sync_wait = 1 for {sum}")).await.unwrap().unwrap()
+}
+
+/// The sandbox's configuration with these lines under `[policy]`.
+pub fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
+    let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    let (before, _) = text.split_once("[policy]").unwrap();
+    let file = sandbox.dir().join("release.toml");
+    std::fs::write(&file, format!("{before}[policy]\nsettle = '100ms'\n{policy}\n")).unwrap();
+    file
+}
+
+impl Case {
+    pub async fn set_up(&self, sandbox: &Sandbox) {
+        set_up(sandbox, "app", self.rows).await;
+    }
+
+    pub fn config(&self, sandbox: &Sandbox) -> PathBuf {
+        config(sandbox, self.policy)
+    }
+
+    /// The command line that plans or applies it.
+    pub fn arguments<'a>(&self, command: &[&'a str]) -> Vec<&'a str> {
+        [command, self.options, &["--database", "app", "-e", self.sql]].concat()
+    }
+
+    /// All nodes hold what the plain client leaves.
+    pub async fn assert_done(&self, sandbox: &Sandbox) {
+        let node = &sandbox.nodes()[0];
+        set_up(sandbox, "plain", self.rows).await;
+        node.execute_in("plain", self.sql).await.unwrap();
+        assert_like_plain(sandbox, &checksum(node, "plain").await).await;
+    }
+
+    /// All nodes hold the table as it was, with the rows of this checksum.
+    pub async fn assert_undone(&self, sandbox: &Sandbox, rows: &str) {
+        set_up(sandbox, "plain", self.rows).await;
+        assert_like_plain(sandbox, rows).await;
+    }
+}
+
+/// `app.t` is defined as `plain.t` is, every node is in service, and the run has left nothing.
+pub async fn assert_like_plain(sandbox: &Sandbox, rows: &str) {
+    const LEFT_OVER: &str = "select trigger_name from information_schema.triggers where trigger_schema = 'app' union \
+        select table_name from information_schema.tables where table_schema = 'app' and table_name <> 't'";
+    let plain = definition(&sandbox.nodes()[0], "plain.t").await;
+    for node in sandbox.nodes() {
+        assert_eq!(checksum(node, "app").await, rows, "{}", node.name());
+        assert_eq!(definition(node, "app.t").await, plain, "{}", node.name());
+        assert_eq!(node.value(LEFT_OVER).await.unwrap(), None, "{}", node.name());
+    }
+    assert_all_home(sandbox).await;
+    schema(sandbox, &["verify"]).expect_code(0);
+    let status = schema(sandbox, &["status"]).expect_code(0).stdout;
+    assert!(status.contains("No run is open."), "{status}");
+}

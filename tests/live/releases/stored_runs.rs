@@ -1,0 +1,123 @@
+//! Journals and kept objects of earlier releases are read, resumed, aborted and restored.
+
+use std::process::Command;
+use std::time::Duration;
+
+use galera_schema::sandbox::{Error, Sandbox};
+use serde_json::Value;
+
+use super::cases::{Case, assert_like_plain, checksum, set_up};
+use super::cluster_state::{Placeholders, load};
+use super::{Release, interface};
+use crate::servers;
+use crate::support::{Ran, Shared, schema, schema_with, shared, until};
+use crate::upgrade::{Site, new, old};
+
+/// The rows of the tables that were dropped and kept.
+pub const KEPT_ROWS: u32 = 20;
+
+async fn loaded(release: Release, folder: &str) -> Shared {
+    let sandbox = shared().await;
+    load(&sandbox, &Placeholders::of(&sandbox).await, release, folder).await;
+    sandbox
+}
+
+pub async fn is_resumed(release: Release, case: &Case) -> Result<(), Error> {
+    let sandbox = loaded(release, &format!("stopped/{}", case.name)).await;
+    let status = schema(&sandbox, &["status"]).stdout;
+    assert!(status.contains("schema resume"), "{status}");
+    schema_with(&case.config(&sandbox), &["resume", "--yes"]).expect_code(0);
+    case.assert_done(&sandbox).await;
+    Ok(())
+}
+
+pub async fn is_aborted(release: Release, case: &Case) -> Result<(), Error> {
+    let sandbox = loaded(release, &format!("stopped/{}", case.name)).await;
+    // Rows that were changed stay so.
+    let rows = checksum(&sandbox.nodes()[0], "app").await;
+    schema_with(&case.config(&sandbox), &["abort", "--yes"]).expect_code(0);
+    case.assert_undone(&sandbox, &rows).await;
+    Ok(())
+}
+
+pub async fn finished_runs_are_read(release: Release) -> Result<(), Error> {
+    for folder in ["finished", "finished-upgrade"] {
+        let sandbox = shared().await;
+        let mut names = Placeholders::of(&sandbox).await;
+        names.add("OLD", "10.11.18");
+        names.add("NEW", "10.11.19");
+        load(&sandbox, &names, release, folder).await;
+        let then = names.filled(&release.read(&format!("{folder}/history.json")));
+        let then: Value = serde_json::from_str(&then).unwrap();
+        let now = schema(&sandbox, &["history", "--format", "json"]).expect_code(0).stdout;
+        assert_has(&serde_json::from_str(&now).unwrap(), &then, "");
+        for run in then["runs"].as_array().unwrap() {
+            let id = run["run"].as_str().unwrap();
+            let page = sandbox.dir().join("page.html");
+            assert!(schema(&sandbox, &["history", id]).expect_code(0).stdout.contains(id));
+            schema(&sandbox, &["report", id, "--out", page.to_str().unwrap()]).expect_code(0);
+            assert!(std::fs::read_to_string(page).unwrap().contains(id));
+        }
+        // The next run goes into the same journal.
+        schema(&sandbox, &["apply", "--yes", "-e", "CREATE DATABASE next"]).expect_code(0);
+    }
+    Ok(())
+}
+
+/// Every value that a release printed is printed today, at the same place.
+fn assert_has(now: &Value, then: &Value, place: &str) {
+    match then {
+        Value::Object(fields) => {
+            // A title is for people, and is worded anew from the plan.
+            let stored = fields.iter().filter(|(name, _)| *name != "title");
+            stored.for_each(|(name, then)| assert_has(&now[name], then, &format!("{place}.{name}")));
+        }
+        Value::Array(items) => {
+            assert_eq!(now.as_array().map(Vec::len), Some(items.len()), "{place}");
+            items.iter().enumerate().for_each(|(at, then)| assert_has(&now[at], then, &format!("{place}[{at}]")));
+        }
+        _ => assert_eq!(now, then, "{place}"),
+    }
+}
+
+pub async fn kept_objects_come_back(release: Release) -> Result<(), Error> {
+    let sandbox = loaded(release, "kept").await;
+    let node = &sandbox.nodes()[0];
+    set_up(&sandbox, "plain", KEPT_ROWS).await;
+    let rows = checksum(node, "plain").await;
+    schema(&sandbox, &["restore", "--yes", "app.t.note"]).expect_code(0);
+    schema(&sandbox, &["restore", "--yes", "app.u"]).expect_code(0);
+    node.execute("create database restored; rename table app.u to restored.t").await?;
+    assert_eq!(checksum(node, "restored").await, rows);
+    assert_like_plain(&sandbox, &rows).await;
+    Ok(())
+}
+
+/// Those of a sandbox, and the two versions: the archive moves on.
+pub async fn names_of_an_upgrade(sandbox: &Sandbox) -> Placeholders {
+    let mut names = Placeholders::of(sandbox).await;
+    names.add("SERVERS", servers::fetched(old()).unwrap().parent().unwrap().display());
+    names.add("OLD", old());
+    names.add("NEW", new());
+    names
+}
+
+pub async fn upgrade(release: Release) -> Result<(), Error> {
+    let site = Site::up("release", "").await;
+    let sandbox = &site.sandbox;
+    let on_n1 = |action: &str, argument: &str| {
+        let ran = Command::new("sh").arg(site.script()).args([action, "n1", argument]).output();
+        Ran::from(ran.unwrap()).expect_code(0);
+    };
+    on_n1("stop", "");
+    on_n1("install", new());
+    on_n1("start", "");
+    let state = async || sandbox.nodes()[0].status("wsrep_local_state_comment").await.ok().flatten();
+    until("n1 is Synced", Duration::from_secs(120), async || state().await.as_deref() == Some("Synced")).await;
+    on_n1("tables", "");
+    sandbox.haproxy().unwrap().wait_up(sandbox.nodes(), Duration::from_secs(20)).await?;
+    load(sandbox, &names_of_an_upgrade(sandbox).await, release, "stopped/upgrade").await;
+    interface::assert_all_among(&interface::fields_of_an_upgrade(sandbox), release, "upgrade-fields.txt");
+    site.assert_all_on(new()).await;
+    Ok(())
+}
