@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::ddl::ast::{Body, Class, Kind, ObjectName};
 use crate::queries::{self, Name, Verb};
-use crate::sql::{self, Dialect, Function, TokenKind};
+use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
 
 /// What a statement asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,23 +103,14 @@ fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
 
 /// `PREPARE name FROM text`, `EXECUTE name USING ..`, `EXECUTE IMMEDIATE text USING ..`.
 fn prepared(text: &str, dialect: Dialect) -> Asked {
-    let tokens: Vec<_> = sql::tokens(text, dialect);
-    let word = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(text, word));
-    let Some(second) = tokens.get(1) else { return Asked::Other };
-    let name = || sql::unquote(second.text(text), second.kind, dialect).to_lowercase();
-    let from = |at: usize| {
-        let using = tokens.iter().skip(at).find(|token| token.kind == TokenKind::Word && token.is_word(text, "USING"));
-        let end = using.map_or(text.len(), |token| token.span.start as usize);
-        tokens.get(at).and_then(|token| text.get(token.span.start as usize..end)).unwrap_or_default().to_owned()
-    };
-    if word(0, "PREPARE") && word(2, "FROM") {
-        Asked::Prepare { name: name(), text: from(3) }
-    } else if word(0, "EXECUTE") && word(1, "IMMEDIATE") {
-        Asked::ExecuteText(from(2))
-    } else if word(0, "EXECUTE") {
-        Asked::Execute(name())
-    } else {
-        Asked::Other
+    let tokens = sql::tokens(text, dialect);
+    let lower = |name: sql::Token| name.unquoted(text, dialect).to_lowercase();
+    let written = |expression: &[sql::Token]| sql::text_of(text, expression).unwrap_or_default().to_owned();
+    match ProgramStatement::read(text, dialect, &tokens) {
+        Some(ProgramStatement::Prepare { name, text }) => Asked::Prepare { name: lower(name), text: written(text) },
+        Some(ProgramStatement::ExecuteImmediate { text, .. }) => Asked::ExecuteText(written(text)),
+        Some(ProgramStatement::Execute { name, .. }) => Asked::Execute(lower(name)),
+        _ => Asked::Other,
     }
 }
 
@@ -226,7 +217,8 @@ mod tests {
             ("PREPARE s FROM @sql", prepare("s", "@sql")),
             ("prepare `S` from 'DROP TABLE t'", prepare("s", "'DROP TABLE t'")),
             ("EXECUTE s USING @a", Asked::Execute("s".to_owned())),
-            ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Asked::ExecuteText("CONCAT('DROP ', @x) ".to_owned())),
+            ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Asked::ExecuteText("CONCAT('DROP ', @x)".to_owned())),
+            ("PREPARE s FROM CONVERT(@sql USING utf8)", prepare("s", "CONVERT(@sql USING utf8)")),
             ("UPDATE d.t SET a = 1", Asked::Bulk(vec![(Some("d".to_owned()), "t".to_owned())])),
             ("UPDATE t SET a = ?", Asked::Rows),
             ("DELETE FROM t RETURNING a", Asked::Rows),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
 use crate::plan::beyond_reading;
-use crate::sql::{Dialect, UNSAFE_CHARSETS, tokens};
+use crate::sql::{Cursor, Dialect, UNSAFE_CHARSETS, tokens};
 use crate::verify::SYSTEM_DATABASES;
 
 /// How long one statement may take; on empty tables it takes milliseconds.
@@ -123,18 +123,20 @@ fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)>
     if !tokens.iter().any(|token| token.is_word(sql, "FROM")) {
         return Vec::new();
     }
-    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
+    let words = Cursor::new(sql, dialect, &tokens);
     let name = |at: usize| {
         let token = tokens.get(at).filter(|token| token.is_name())?;
         Some(token.unquoted(sql, dialect).into_owned())
     };
     let begins = |at: &usize| {
         let before = at - 1;
-        is(before, b',') || is(before, b'(') || tokens[before].is_any(sql, &["FROM", "JOIN", "STRAIGHT_JOIN", "OJ"])
+        words.punct_at(before, b',')
+            || words.punct_at(before, b'(')
+            || tokens[before].is_any(sql, &["FROM", "JOIN", "STRAIGHT_JOIN", "OJ"])
     };
     let table = |at: usize| {
         let first = name(at)?;
-        Some(match name(at + 2).filter(|_| is(at + 1, b'.')) {
+        Some(match name(at + 2).filter(|_| words.punct_at(at + 1, b'.')) {
             Some(table) => (first, table),
             None => (home.to_owned(), first),
         })

@@ -1,12 +1,12 @@
 //! What a column that the file has added holds in every row: its default.
 
-use super::dml::Reach;
 use super::inner::By;
 use super::name_changes::NameChange;
 use super::parsed_file::ParsedFile;
-use super::unit::{DmlKind, Unit};
+use super::unit::Unit;
 use crate::ddl::ast::{DefaultValue, Ident, ObjectName, Operation};
 use crate::ddl::model::same_name;
+use crate::queries::Reach;
 
 impl ParsedFile<'_> {
     /// Whether a column held this value in every row when the file added it, before this statement. `None` stands for NULL.
@@ -23,7 +23,7 @@ impl ParsedFile<'_> {
         for change in self.row_changes(unit, table).rev() {
             let other = &self.units[change.moment.statement];
             let Some(dml) = other.dml() else { continue };
-            if dml.verb == DmlKind::Insert {
+            if dml.verb.inserts() {
                 return false;
             }
             if !change.columns.iter().flatten().any(|column| same_name(column, &name.value)) {

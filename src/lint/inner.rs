@@ -11,8 +11,10 @@ use std::sync::Arc;
 
 use foldhash::{HashMap, HashSet};
 
-use super::tokens::{by_commas, closing, find_word};
-use crate::sql::{Dialect, Lexer, Span, Statement, Token, TokenKind, body, tokens};
+use crate::sql::{
+    Cursor, Dialect, Lexer, ProcedureHead, ProgramStatement, Span, Statement, Token, TokenKind, body, closing,
+    comma_separated, find_word, tokens, up_to, word_separated,
+};
 
 /// So many values are followed of one expression, so many statements of one file, and so many calls within calls: a hostile
 /// text must not cost time.
@@ -198,25 +200,25 @@ impl<'a> Interpreter<'a> {
         }
         let tokens = tokens(text, source.dialect);
         let rest = tokens.get(1..).unwrap_or_default();
-        match (first.text(text).to_ascii_uppercase().as_str(), rest) {
-            ("SET", _) => by_commas(rest, text).for_each(|part| self.assign(source, part, locals)),
-            ("SELECT", _) => self.select(source, rest, locals),
-            ("DECLARE", _) => self.declare(source, rest, locals),
-            ("PREPARE", [name, from, value @ ..]) if from.is_word(text, "FROM") => {
-                let values = self.values(source, value, locals, 0);
-                self.prepared.insert(source.name(*name), values);
+        match ProgramStatement::read(text, source.dialect, &tokens) {
+            Some(ProgramStatement::Declare { names, default, .. }) if !default.is_empty() => {
+                let values = self.values(source, default, locals, 0);
+                locals.extend(names.into_iter().map(|name| (source.name(name), values.clone())));
             }
-            ("EXECUTE", [word, value @ ..]) if word.is_word(text, "IMMEDIATE") => {
-                let value = &value[..find_word(value, text, &["USING"])];
-                let values = self.values(source, value, locals, 0);
+            Some(ProgramStatement::Prepare { name, text }) => {
+                self.prepared.insert(source.name(name), self.values(source, text, locals, 0));
+            }
+            Some(ProgramStatement::ExecuteImmediate { text, .. }) => {
+                self.values(source, text, locals, 0).into_iter().for_each(|value| self.run_text(source, value));
+            }
+            Some(ProgramStatement::Execute { name, .. }) => {
+                let values = self.prepared.get(&source.name(name)).cloned().unwrap_or_default();
                 values.into_iter().for_each(|value| self.run_text(source, value));
             }
-            ("EXECUTE", [name, ..]) => {
-                let values = self.prepared.get(&source.name(*name)).cloned().unwrap_or_default();
-                values.into_iter().for_each(|value| self.run_text(source, value));
-            }
-            ("CALL", _) => self.call(source, rest, locals, depth),
-            ("CREATE", _) => self.remember(source, &tokens),
+            Some(ProgramStatement::Call { name, arguments, .. }) => self.call(source, name, &arguments, locals, depth),
+            _ if first.is_word(text, "SET") => comma_separated(rest).for_each(|part| self.assign(source, part, locals)),
+            _ if first.is_word(text, "SELECT") => self.select(source, rest, locals),
+            _ if first.is_word(text, "CREATE") => self.remember(source, &tokens),
             _ => {}
         }
     }
@@ -257,46 +259,29 @@ impl<'a> Interpreter<'a> {
 
     /// CREATE PROCEDURE: it runs when it is called.
     fn remember(&mut self, source: &SourceText<'a>, tokens: &[Token]) {
-        let text = source.text;
-        let head = &tokens[..tokens.len().min(16)];
-        let Some(kind) = head.iter().position(|token| token.is_word(text, "PROCEDURE")) else { return };
-        let open = tokens[kind..].iter().position(|token| token.is_punct(b'('));
-        let Some(open) = open.map(|open| kind + open) else { return };
-        let parameters = &tokens[open + 1..open + closing(&tokens[open..]).max(1)];
-        let parameter = |part: &[Token]| {
-            let name = part.iter().find(|token| !token.is_any(text, &["IN", "OUT", "INOUT"]));
-            name.map(|token| source.name(*token)).unwrap_or_default()
-        };
-        let parameters = by_commas(parameters, text).map(parameter).collect();
-        let statements = body(text, source.dialect);
-        let procedure = Procedure { source: source.clone(), parameters, statements };
-        self.procedures.insert(source.name(tokens[open - 1]), Rc::new(procedure));
+        let Some(head) = ProcedureHead::read(&mut Cursor::new(source.text, source.dialect, tokens)) else { return };
+        let parameters = head.parameters.iter().map(|parameter| source.name(parameter.name)).collect();
+        let procedure = Procedure { source: source.clone(), parameters, statements: body(source.text, source.dialect) };
+        self.procedures.insert(source.name(head.name), Rc::new(procedure));
     }
 
-    fn call(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &Bindings<'a>, depth: usize) {
-        let open = rest.iter().position(|token| token.is_punct(b'(')).unwrap_or(rest.len());
-        let Some(name) = open.checked_sub(1).and_then(|at| rest.get(at)) else { return };
-        let Some(procedure) = self.procedures.get(&source.name(*name)).cloned() else { return };
-        let arguments = rest.get(open..).unwrap_or_default();
-        let arguments = arguments.get(1..closing(arguments)).unwrap_or_default();
+    fn call(
+        &mut self,
+        source: &SourceText<'a>,
+        name: Token,
+        arguments: &[&[Token]],
+        locals: &Bindings<'a>,
+        depth: usize,
+    ) {
+        let Some(procedure) = self.procedures.get(&source.name(name)).cloned() else { return };
         let whole = source.offset..source.offset + source.text.len();
         let mut own = Bindings::default();
-        for (name, argument) in procedure.parameters.iter().zip(by_commas(arguments, source.text)) {
+        for (name, argument) in procedure.parameters.iter().zip(arguments) {
             let mut values = self.values(source, argument, locals, 0);
             values.iter_mut().for_each(|value| value.call = Some(whole.clone()));
             own.insert(name.clone(), values);
         }
         self.run_body(&procedure.source, &procedure.statements, &mut own, depth + 1);
-    }
-
-    /// `DECLARE a, b TEXT DEFAULT value`
-    fn declare(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &mut Bindings<'a>) {
-        let Some((names, value)) = rest.split_at_checked(find_word(rest, source.text, &["DEFAULT"])) else { return };
-        let Some((_, value)) = value.split_first() else { return };
-        let values = self.values(source, value, locals, 0);
-        for name in by_commas(names, source.text).filter_map(<[Token]>::first) {
-            locals.insert(source.name(*name), values.clone());
-        }
     }
 
     /// `@a = value`, `a := value`
@@ -322,11 +307,11 @@ impl<'a> Interpreter<'a> {
     /// `SELECT a, b INTO @x, @y`, `SELECT @x := a`
     fn select(&mut self, source: &SourceText<'a>, rest: &[Token], locals: &mut Bindings<'a>) {
         let text = source.text;
-        let list = &rest[..find_word(rest, text, &["INTO", "FROM", "WHERE", "LIMIT"])];
+        let list = up_to(rest, text, &["INTO", "FROM", "WHERE", "LIMIT"]);
         let names = rest.get(find_word(rest, text, &["INTO"]) + 1..).unwrap_or_default();
-        let names = &names[..find_word(names, text, &["FROM", "WHERE", "LIMIT"])];
-        let mut names = by_commas(names, text);
-        for part in by_commas(list, text) {
+        let names = up_to(names, text, &["FROM", "WHERE", "LIMIT"]);
+        let mut names = comma_separated(names);
+        for part in comma_separated(list) {
             if part.get(1).is_some_and(|token| token.is_punct(b':')) {
                 self.assign(source, part, locals);
             } else if let Some([name]) = names.next() {
@@ -362,19 +347,14 @@ impl<'a> Interpreter<'a> {
         }
         if first.is_word(text, "SELECT") {
             let list = &tokens[1..];
-            let list = &list[..find_word(list, text, &["FROM", "WHERE", "LIMIT", "UNION", "INTO"])];
-            let one = by_commas(list, text).next().unwrap_or_default();
-            return of(&one[..find_word(one, text, &["AS"])]);
+            let list = up_to(list, text, &["FROM", "WHERE", "LIMIT", "UNION", "INTO"]);
+            let one = comma_separated(list).next().unwrap_or_default();
+            return of(up_to(one, text, &["AS"]));
         }
         if first.is_word(text, "CASE") && last.is_word(text, "END") {
-            let mut rest = &tokens[1..tokens.len() - 1];
-            let mut all = Vec::new();
-            while let Some((_, result)) = rest.split_at_checked(find_word(rest, text, &["THEN", "ELSE"]) + 1) {
-                all.extend(of(&result[..find_word(result, text, &["WHEN", "ELSE"])]));
-                rest = result;
-            }
-            all.truncate(MOST_VALUES);
-            return all;
+            let branches = word_separated(&tokens[1..tokens.len() - 1], text, &["WHEN"]);
+            let results = branches.flat_map(|branch| word_separated(branch, text, &["THEN", "ELSE"]).skip(1));
+            return results.flat_map(of).take(MOST_VALUES).collect();
         }
         // _utf8mb4'..' is a text as well.
         let texts = if first.text(text).starts_with('_') { &tokens[1..] } else { tokens };
@@ -396,11 +376,11 @@ impl<'a> Interpreter<'a> {
                 let arguments = &arguments[1..arguments.len() - 1];
                 let is = |words: &[&str]| name.is_any(text, words);
                 if is(&["IF", "IFNULL", "COALESCE", "NVL"]) {
-                    let results = by_commas(arguments, text).skip(usize::from(is(&["IF"])));
+                    let results = comma_separated(arguments).skip(usize::from(is(&["IF"])));
                     return results.flat_map(of).take(MOST_VALUES).collect();
                 }
                 if is(&["CONCAT", "CONCAT_WS"]) {
-                    let parts: Vec<PossibleValues<'a>> = by_commas(arguments, text).map(of).collect();
+                    let parts: Vec<PossibleValues<'a>> = comma_separated(arguments).map(of).collect();
                     return joined(&parts, &place, is(&["CONCAT_WS"]));
                 }
                 match &source.database {

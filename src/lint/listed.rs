@@ -3,7 +3,7 @@
 use foldhash::HashSet;
 
 use super::inner::Executed;
-use super::unit::{DmlKind, Unit};
+use super::unit::Unit;
 use crate::ddl::ast::{Kind, Statement};
 use crate::sql::Lexer;
 
@@ -19,7 +19,7 @@ pub(super) struct Listed {
 impl Listed {
     /// Follows a statement on the way up.
     pub(super) fn follow(&mut self, unit: &Unit<'_>) {
-        let Some(dml) = unit.dml().filter(|dml| dml.verb == DmlKind::Insert) else { return };
+        let Some(dml) = unit.dml().filter(|dml| dml.verb.inserts()) else { return };
         let (table, lists) = (dml.table.name.value.to_lowercase(), unit.lists_rows(dml));
         // If no file creates the table, it is unknown what fills it.
         if self.copied.contains(&table) || lists && (unit.before.is_none() || self.tables.contains(&table)) {

@@ -33,9 +33,9 @@ mod suppress;
 mod tables;
 #[cfg(test)]
 mod testing;
-mod tokens;
 mod unique;
 mod unit;
+mod version_rows;
 mod wait;
 
 use std::ops::Range;
@@ -46,7 +46,6 @@ pub use across::{drop_needless, fold_causes, fold_repeated, name_others};
 pub use ask::DataQuery;
 pub use context::Context;
 pub use cost::{Cheaper, StatementCost};
-pub use dml::Reach;
 pub use finding::{Edit, Elsewhere, Finding, LintedFile, Occurrence, Problem, Severity};
 pub(crate) use fingerprint::fingerprints;
 pub(crate) use fix::fix_in;
@@ -60,7 +59,7 @@ pub use rules::{RULES, find};
 pub use settings::{Level, LintConfig, PathConfig, Settings};
 pub use sink::{FindingBuilder, Sink};
 pub use stats::{TableSize, TableStats};
-pub use unit::{Dml, DmlKind, Unit};
+pub use unit::Unit;
 pub use wait::Wait;
 
 use suppress::Ignore;

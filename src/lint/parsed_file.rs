@@ -11,7 +11,6 @@ use super::ask::{DataQuery, ask};
 use super::clauses::{adds_column, adds_primary_key, drops_primary_key, names_charset};
 use super::context::Context;
 use super::cost::{Cheaper, StatementCost, cost};
-use super::dml::names_a_version;
 use super::finding::Edit;
 use super::history::{FileHistory, History, TableEffect};
 use super::inner::{By, Executed, Texts, with_inner};
@@ -19,7 +18,8 @@ use super::listed;
 use super::name_changes::{NameChange, NameChanges, column};
 use super::stats::TableSize;
 use super::tables::{Moment, NewTables};
-use super::unit::{DmlKind, Unit};
+use super::unit::Unit;
+use super::version_rows::names_a_version;
 use super::wait::Wait;
 use crate::ddl::ast::{
     AlterTable, Body, Class, Clause, ForeignKeyDef, Ident, KeyDef, KeyType, Kind, ObjectName, Operation, Scope,
@@ -212,7 +212,7 @@ impl<'a> ParsedFile<'a> {
                 let truncates = unit.ast.kind == Kind::TruncateTable;
                 let tables = if truncates { unit.ast.objects.clone() } else { unit.written() };
                 let empties = truncates || !tables.is_empty() && unit.deletes_all();
-                let copies = unit.dml().is_some_and(|dml| dml.verb == DmlKind::Insert && !unit.lists_rows(dml));
+                let copies = unit.dml().is_some_and(|dml| dml.verb.inserts() && !unit.lists_rows(dml));
                 for table in tables {
                     let changes = rows.entry(table.name.value.to_lowercase()).or_default();
                     changes.push(RowChange { moment: unit.moment, empties, copies, columns: unit.assigned() });

@@ -13,6 +13,7 @@ use crate::ddl::ast::{AlterTable, Body, Clause, Ident, ObjectName, Operation, St
 use crate::ddl::model::Table;
 use crate::ddl::{Algorithm, Refusal, ServerProfile, parse};
 use crate::migration::Direction;
+use crate::queries::Head;
 use crate::sql::{self, Dialect, Span, Token};
 
 /// Whether the server takes a statement, as far as is known.
@@ -25,28 +26,6 @@ pub(super) enum Trust {
     ByOrder,
     /// It would, but a file before has the same mistake, and others come after this one: something repairs it on the way.
     Repaired,
-}
-
-/// What a statement does to rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DmlKind {
-    /// INSERT or REPLACE.
-    Insert,
-    /// UPDATE.
-    Update,
-    /// DELETE.
-    Delete,
-}
-
-/// The head of a statement that changes rows.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dml {
-    /// What it does.
-    pub verb: DmlKind,
-    /// The first table that it names.
-    pub table: ObjectName,
-    /// The word or sign after the table.
-    pub next: Option<Token>,
 }
 
 /// One statement with what is known where it stands.
@@ -94,7 +73,7 @@ pub struct Unit<'a> {
     pub(super) cost: OnceCell<Option<StatementCost>>,
     pub(super) tables: OnceCell<Option<(Arc<Table>, Arc<Table>)>>,
     pub(super) tokens: OnceCell<Vec<Token>>,
-    pub(super) dml: OnceCell<Option<Dml>>,
+    pub(super) dml: OnceCell<Option<Head>>,
     pub(super) moment: Moment,
 }
 

@@ -4,7 +4,7 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
 use crate::queries::sets_sequence;
-use crate::sql::{self, Dialect, Function, TokenKind};
+use crate::sql::{self, Cursor, Dialect, Function, TokenKind};
 
 /// What a statement is to a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,12 +164,12 @@ fn of_transaction(text: &str) -> Part {
 /// `SELECT .. INTO @a`, `SELECT @a := ..`
 fn sets_variables(text: &str, dialect: Dialect) -> bool {
     let tokens = sql::tokens(text, dialect);
-    let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
+    let words = Cursor::new(text, dialect, &tokens);
     tokens.iter().enumerate().any(|(at, token)| {
         let into = at.checked_sub(1).is_some_and(|before| tokens[before].is_word(text, "INTO"));
         token.kind == TokenKind::Variable
             && !token.text(text).starts_with("@@")
-            && (into || is(at + 1, b':') && is(at + 2, b'='))
+            && (into || words.punct_at(at + 1, b':') && words.punct_at(at + 2, b'='))
     })
 }
 

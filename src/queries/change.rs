@@ -7,7 +7,7 @@ use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Vi
 use super::SessionUse;
 use super::divide::{self, Divisible, WhyNotDivisible};
 use super::syntax::{Name, name, parse, targets};
-use crate::sql::{Dialect, Function, Token, find_outside, spliced, text_of, tokens};
+use crate::sql::{Cursor, Dialect, Function, Token, spliced, tokens};
 
 /// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,6 +31,16 @@ impl Verb {
             Self::Update => "UPDATE",
             Self::Delete => "DELETE",
         }
+    }
+
+    /// The verb that a word is, in any case.
+    pub(super) fn of_word(word: &str) -> Option<Self> {
+        Self::of_trigger(word).or(word.eq_ignore_ascii_case(Self::Replace.word()).then_some(Self::Replace))
+    }
+
+    /// Whether it is INSERT or REPLACE.
+    pub(crate) const fn inserts(self) -> bool {
+        matches!(self, Self::Insert | Self::Replace)
     }
 
     /// The event of a trigger, by its word.
@@ -189,25 +199,6 @@ fn read(sql: &str) -> Option<ast::Statement> {
     Some(statement)
 }
 
-/// A query that gives a row for each row that the statement writes, or more.
-pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
-    let tokens = tokens(sql, dialect);
-    let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
-    let first = |words: &[&str]| find_outside(&tokens, |token| token.is_any(sql, words));
-    let ends = (1..tokens.len())
-        .find(|at| is(*at, "ON") && is(at + 1, "DUPLICATE") || is(*at, "RETURNING") || tokens[*at].is_punct(b';'))
-        .unwrap_or(tokens.len());
-    let text = |from: usize, to: usize| text_of(sql, tokens.get(from..to)?);
-    if is(0, "INSERT") || is(0, "REPLACE") {
-        let query = (0..tokens.len()).find(|at| is(*at, "SELECT") || is(*at, "WITH"))?;
-        let opens = |at: &usize| tokens[*at].is_punct(b'(');
-        return text((0..query).rev().take_while(opens).last().unwrap_or(query), ends).map(ToOwned::to_owned);
-    }
-    let condition = first(&["WHERE", "ORDER", "LIMIT"]).unwrap_or(ends);
-    let (from, to) = if is(0, "UPDATE") { (1, first(&["SET"])?) } else { (first(&["FROM"])? + 1, condition) };
-    Some(format!("SELECT 1 FROM {} {}", text(from, to)?, text(condition, ends).unwrap_or_default()))
-}
-
 /// The statement without the words after its verb that say how rows are written, and which the parser does not know everywhere.
 fn without_options(sql: &str, dialect: Dialect) -> String {
     const OPTIONS: &[&str] = &["DELAYED", "HIGH_PRIORITY", "IGNORE", "LOW_PRIORITY"];
@@ -221,17 +212,15 @@ fn without_options(sql: &str, dialect: Dialect) -> String {
 /// `NEXT VALUE FOR s` as `NEXTVAL(s)`, which is the same and which the parser knows.
 fn without_sequences(sql: &str, dialect: Dialect) -> String {
     let tokens = tokens(sql, dialect);
-    let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
+    let words = Cursor::new(sql, dialect, &tokens);
     let name = |at: usize| {
-        let dot = tokens.get(at + 1).is_some_and(|token| token.is_punct(b'.'));
-        let last = tokens.get(if dot { at + 2 } else { at })?;
+        let last = tokens.get(if words.punct_at(at + 1, b'.') { at + 2 } else { at })?;
         Some((tokens.get(at)?.span.start as usize, last.span.end as usize))
     };
     let mut read = sql.to_owned();
     for at in (0..tokens.len()).rev() {
-        if (is(at, "NEXT") || is(at, "PREVIOUS"))
-            && is(at + 1, "VALUE")
-            && is(at + 2, "FOR")
+        if words.is_any_at(at, &["NEXT", "PREVIOUS"])
+            && words.over(&tokens[at + 1..]).are(&["VALUE", "FOR"])
             && let Some((from, to)) = name(at + 3)
         {
             let call = format!("NEXTVAL({})", &sql[from..to]);
@@ -292,6 +281,7 @@ fn lists(insert: &ast::Insert) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::queries::written_rows;
     use crate::sql::ServerVersion;
 
     fn read(sql: &str) -> Change {

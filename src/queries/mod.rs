@@ -5,6 +5,7 @@
 //! is sent is the text that the user wrote, with a range of keys added at a known place.
 
 mod change;
+mod clauses;
 mod divide;
 mod finder;
 mod gathered;
@@ -12,6 +13,7 @@ mod log;
 mod parts;
 mod plain;
 mod program;
+mod reach;
 mod routine;
 mod syntax;
 mod update;
@@ -19,8 +21,10 @@ mod usage;
 mod uses;
 mod variables;
 
+pub(crate) use change::sets_sequence;
 pub use change::{Change, Verb, change};
-pub(crate) use change::{sets_sequence, written_rows};
+pub use clauses::Head;
+pub(crate) use clauses::{Clauses, ident, tables_in, written_rows};
 pub(crate) use divide::assigned_by_trigger;
 pub use finder::{Finder, MatchingQuery, Wanted};
 pub use gathered::Gathered;
@@ -28,6 +32,8 @@ pub use log::{Log, Seen};
 pub use parts::{KeyColumn, KeyKind, Parts, parts};
 pub(crate) use plain::shown;
 pub use program::Program;
+pub use reach::Reach;
+pub(crate) use reach::{Holds, last_word};
 pub(crate) use routine::with_quoted_target;
 pub use routine::{Definitions, Routine, called};
 pub use syntax::Name;

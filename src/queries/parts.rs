@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::update::condition;
+use super::clauses::condition_place;
 use super::{Change, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table};
@@ -113,7 +113,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         table: name,
         shown: divisible.shown.clone(),
         key,
-        condition: condition(sql, dialect),
+        condition: condition_place(sql, dialect),
         stamps: on_update || table.versioning.is_some(),
         in_order: divisible.in_order,
     })

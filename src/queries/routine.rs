@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::SessionUse;
 use super::change::{Change, Verb, change};
+use super::clauses::without_limit;
 use super::syntax::Name;
 use crate::ddl::ast::{Body, Class, Kind, Scope};
-use crate::sql::{self, Dialect, TokenKind, tokens};
+use crate::sql::{self, Dialect, ProgramStatement, Token, TokenKind, tokens};
 
 /// Calls within calls.
 const DEEPEST: usize = 16;
@@ -88,21 +89,17 @@ impl Routine {
         const OWN: &[&str] =
             &["CLOSE", "DECLARE", "FETCH", "GET", "ITERATE", "LEAVE", "OPEN", "RESIGNAL", "RETURN", "SIGNAL"];
         let statements = sql::body(text, dialect);
-        let names = |text: &str| -> Vec<String> {
-            let names = tokens(text, dialect).into_iter().filter(|token| token.is_name());
-            names.map(|token| token.unquoted(text, dialect).to_lowercase()).collect()
-        };
         // Parameters stand before the first statement.
         let head = &text[..statements.first().map_or(0, |first| first.start as usize)];
-        let mut locals: HashSet<String> = names(head).into_iter().collect();
+        let names = tokens(head, dialect).into_iter().filter(|token| token.is_name());
+        let mut locals: HashSet<String> = names.map(|name| name.unquoted(head, dialect).to_lowercase()).collect();
         self.sets.extend(SessionUse::of(text, dialect).sets);
         let loops = tokens(text, dialect).iter().any(|word| word.is_any(text, &["LOOP", "UNTIL", "WHILE"]));
         for statement in statements.iter().map(|span| span.of(text)) {
             let words = tokens(statement, dialect);
             let first = words.first()?;
-            if first.is_word(statement, "DECLARE") {
-                let more = (2..words.len()).step_by(2).take_while(|at| words[*at].is_punct(b',')).count();
-                locals.extend(names(statement).into_iter().skip(1).take(1 + more));
+            if let Some(ProgramStatement::Declare { names, .. }) = ProgramStatement::read(statement, dialect, &words) {
+                locals.extend(names.iter().map(|name| name.unquoted(statement, dialect).to_lowercase()));
             }
             if first.is_any(statement, OWN) {
                 continue;
@@ -158,29 +155,22 @@ pub(crate) fn with_quoted_target(sql: &str, dialect: Dialect, is_local: impl Fn(
 /// The text of `EXECUTE IMMEDIATE 'text' USING ..`, as a block that does the same. Without parameters the text is planned by itself.
 fn as_block(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
-    let [_, immediate, text, using, ..] = tokens.as_slice() else { return None };
-    let is_it = immediate.is_word(sql, "IMMEDIATE") && text.kind == TokenKind::String && using.is_word(sql, "USING");
+    let ProgramStatement::ExecuteImmediate { text: [text], using } = ProgramStatement::read(sql, dialect, &tokens)?
+    else {
+        return None;
+    };
+    let is_it = text.kind == TokenKind::String && !using.is_empty();
     is_it.then(|| format!("BEGIN NOT ATOMIC {}\n; END", text.unquoted(sql, dialect)))
-}
-
-/// What stands before the statement's own LIMIT; `None` where it has none.
-fn without_limit(sql: &str, dialect: Dialect) -> Option<String> {
-    let tokens = tokens(sql, dialect);
-    let at = sql::find_outside(&tokens, |token| token.is_word(sql, "LIMIT"))?;
-    sql::text_of(sql, &tokens[..at]).map(ToOwned::to_owned)
 }
 
 /// The procedure that `CALL name(..)` names.
 pub fn called(sql: &str, dialect: Dialect) -> Option<Name> {
     let tokens = tokens(sql, dialect);
-    let named = tokens.get(1..)?.iter().take_while(|token| !token.is_punct(b'('));
-    let names: Vec<String> =
-        named.filter(|token| token.is_name()).map(|token| token.unquoted(sql, dialect).into_owned()).collect();
-    match names.as_slice() {
-        [name] => Some((None, name.clone())),
-        [database, name] => Some((Some(database.clone()), name.clone())),
-        _ => None,
-    }
+    let ProgramStatement::Call { database, name, .. } = ProgramStatement::read(sql, dialect, &tokens)? else {
+        return None;
+    };
+    let text = |name: Token| name.unquoted(sql, dialect).into_owned();
+    Some((database.map(text), text(name)))
 }
 
 #[cfg(test)]

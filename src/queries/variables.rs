@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::ddl::ast::Kind;
-use crate::sql::{Dialect, Function, Span, Token, TokenKind, body, replaced, tokens};
+use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, body, replaced, tokens};
 
 /// How a text uses its session. Variables are the user's own, in lower case and without `@`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,16 +26,16 @@ impl SessionUse {
     /// Reads a statement, an expression or a stored program.
     pub fn of(sql: &str, dialect: Dialect) -> Self {
         let tokens = tokens(sql, dialect);
-        let punct = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
+        let words = Cursor::new(sql, dialect, &tokens);
         let mut found = Self::default();
         // Within the list after INTO.
         let mut into = false;
         for (at, token) in tokens.iter().enumerate() {
             if let Some(name) = variable(token, sql) {
-                let begins = at > 0 && (tokens[at - 1].is_word(sql, "SET") || punct(at - 1, b','));
-                let is_set = into || punct(at + 1, b':') || begins && punct(at + 1, b'=');
+                let begins = at > 0 && (tokens[at - 1].is_word(sql, "SET") || words.punct_at(at - 1, b','));
+                let is_set = into || words.punct_at(at + 1, b':') || begins && words.punct_at(at + 1, b'=');
                 // After a comma `@a = 1` may be a comparison.
-                if !is_set || !into && punct(at - 1, b',') && !tokens[0].is_word(sql, "SET") {
+                if !is_set || !into && words.punct_at(at - 1, b',') && !tokens[0].is_word(sql, "SET") {
                     found.reads.insert(name.clone());
                 }
                 found.sets.extend(is_set.then(|| name.clone()));
@@ -47,7 +47,7 @@ impl SessionUse {
                 continue;
             }
             let word = token.text(sql).to_ascii_lowercase();
-            let is_called = punct(at + 1, b'(') || word.starts_with("current_");
+            let is_called = words.punct_at(at + 1, b'(') || word.starts_with("current_");
             let looks_back = is_called && Function::LooksBack.has(&word);
             found.looks_back |= looks_back;
             found.is_volatile |=
@@ -82,9 +82,11 @@ pub(crate) fn with_row_count(sql: &str, dialect: Dialect, count: i64) -> String 
         end = first.into_iter().chain(repeats.map(|word| word.span.start)).min().unwrap_or(end);
     }
     replaced(sql, &tokens, |at, token| {
-        let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
-        let is_built_in = token.span.start < end && token.is_word(sql, "ROW_COUNT") && (at == 0 || !is(at - 1, b'.'));
-        (is_built_in && is(at + 1, b'(') && is(at + 2, b')')).then(|| (3, format!("CAST({count} AS SIGNED)")))
+        let words = Cursor::new(sql, dialect, &tokens);
+        let is_built_in =
+            token.span.start < end && token.is_word(sql, "ROW_COUNT") && (at == 0 || !words.punct_at(at - 1, b'.'));
+        (is_built_in && words.punct_at(at + 1, b'(') && words.punct_at(at + 2, b')'))
+            .then(|| (3, format!("CAST({count} AS SIGNED)")))
     })
 }
 

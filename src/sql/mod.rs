@@ -7,12 +7,14 @@
 mod blocks;
 mod body;
 mod client;
+mod cursor;
 mod definer;
 mod dialect;
 mod functions;
 mod lexer;
 mod position;
 mod program;
+mod program_statement;
 mod quote;
 mod secret;
 mod source;
@@ -25,6 +27,7 @@ mod version;
 
 pub use body::body;
 pub(crate) use client::{UNSAFE_CHARSETS, dialect_after_set, is_for_one_node};
+pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
 pub use dialect::Dialect;
 pub(crate) use functions::Function;
@@ -32,6 +35,7 @@ pub(crate) use lexer::unquote;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
 pub use position::{LineIndex, Position};
 pub use program::{Block, Program, Step, program};
+pub(crate) use program_statement::{ProcedureHead, ProgramStatement};
 pub(crate) use quote::{hex_text, leading_name};
 pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
@@ -42,5 +46,7 @@ pub(crate) use span::spliced;
 pub use split::{Content, Piece, Pieces, Script, split};
 pub use statement::{ClientCommand, Statement};
 pub use table_name::TableName;
-pub(crate) use token_list::{Parentheses, comma_separated, find_outside, text_of};
+pub(crate) use token_list::{
+    Parentheses, closing, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
+};
 pub use version::ServerVersion;

@@ -1,7 +1,8 @@
 //! What a stored program or a block does, step by step.
 
 use super::blocks::CHARACTERISTICS;
-use super::{Dialect, Span, Token, TokenKind, tokens};
+use super::program_statement::{Parameter, ProcedureHead};
+use super::{Cursor, Dialect, Span, tokens};
 
 /// One step. Texts are places in the program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,8 +45,9 @@ pub struct Program {
 /// The first part that this reader does not follow: loops with cursors, CASE, handlers that do something, and text that
 /// is no program.
 pub fn program(text: &str, dialect: Dialect) -> Result<Program, Span> {
-    let mut reader = ProgramParser { text, dialect, tokens: tokens(text, dialect), at: 0 };
-    let parameters = if reader.is("CREATE") { reader.head()? } else { Vec::new() };
+    let tokens = tokens(text, dialect);
+    let mut reader = Cursor::new(text, dialect, &tokens);
+    let parameters = if reader.is("CREATE") { reader.procedure_head()? } else { Vec::new() };
     let mut body = Block::default();
     reader.step(&mut body)?;
     // One block is the whole body, and its label ends it.
@@ -57,86 +59,42 @@ pub fn program(text: &str, dialect: Dialect) -> Result<Program, Span> {
     Ok(Program { parameters, body })
 }
 
-struct ProgramParser<'a> {
-    text: &'a str,
-    dialect: Dialect,
-    tokens: Vec<Token>,
-    at: usize,
-}
-
-impl ProgramParser<'_> {
-    fn is(&self, word: &str) -> bool {
-        self.tokens.get(self.at).is_some_and(|token| token.is_word(self.text, word))
-    }
-
-    fn punct(&self, ahead: usize, byte: u8) -> bool {
-        self.tokens.get(self.at + ahead).is_some_and(|token| token.is_punct(byte))
-    }
-
-    /// Steps over the word, if it is next.
-    fn take(&mut self, word: &str) -> bool {
-        let found = self.is(word);
-        self.at += usize::from(found);
-        found
-    }
-
-    fn expect(&mut self, word: &str) -> Result<(), Span> {
-        if self.take(word) { Ok(()) } else { Err(self.here()) }
+impl Cursor<'_> {
+    /// A keyword that must come.
+    fn need(&mut self, word: &str) -> Result<(), Span> {
+        self.expect(word).ok_or_else(|| self.here())
     }
 
     fn here(&self) -> Span {
         let end = u32::try_from(self.text.len()).unwrap_or(u32::MAX);
-        self.tokens.get(self.at).map_or(Span::new(end, end), |token| token.span)
+        self.span_at(0).unwrap_or(Span::new(end, end))
     }
 
-    fn name(&self, token: Token) -> String {
-        token.unquoted(self.text, self.dialect).to_lowercase()
+    /// The next token as a label.
+    fn label(&self) -> String {
+        self.peek(0).map(|token| self.value(token).to_lowercase()).unwrap_or_default()
     }
 
     /// The parameters of CREATE PROCEDURE, and everything before its body.
-    fn head(&mut self) -> Result<Vec<(String, Span)>, Span> {
-        while !self.punct(0, b'(') {
-            if self.at >= self.tokens.len() || self.is("FUNCTION") {
-                return Err(self.here());
+    fn procedure_head(&mut self) -> Result<Vec<(String, Span)>, Span> {
+        let mut parameters = Vec::new();
+        for Parameter { out, name, data_type } in ProcedureHead::read(self).ok_or_else(|| self.here())?.parameters {
+            // What it writes back is not followed.
+            if let Some(out) = out {
+                return Err(out.span);
             }
-            self.at += 1;
+            let end = data_type.last().unwrap_or(&name).span.end;
+            parameters.push((self.value(name).to_lowercase(), Span::new(name.span.end, end)));
         }
-        self.at += 1;
-        let (mut parameters, mut depth, mut begins) = (Vec::new(), 1, true);
-        while depth > 0 {
-            let Some(token) = self.tokens.get(self.at).copied() else { return Err(self.here()) };
-            match token.kind {
-                TokenKind::Punct(b'(') => depth += 1,
-                TokenKind::Punct(b')') => depth -= 1,
-                TokenKind::Punct(b',') if depth == 1 => begins = true,
-                // What it writes back is not followed.
-                _ if begins && (self.is("OUT") || self.is("INOUT")) => return Err(token.span),
-                _ if begins && !self.is("IN") => {
-                    parameters.push((self.name(token), Span::new(token.span.end, token.span.end)));
-                    begins = false;
-                }
-                _ => {}
-            }
-            if let Some((_, kind)) = parameters.last_mut().filter(|_| depth > 0 && !begins) {
-                kind.end = token.span.end;
-            }
-            self.at += 1;
-        }
-        while self
-            .tokens
-            .get(self.at)
-            .is_some_and(|token| token.kind == TokenKind::String || token.is_any(self.text, CHARACTERISTICS))
-        {
-            self.at += 1;
-        }
+        while self.string().is_some() || self.eat_any(CHARACTERISTICS) {}
         Ok(parameters)
     }
 
     /// Reads steps up to END, ELSE or ELSEIF.
     fn steps(&mut self) -> Result<Block, Span> {
         let mut block = Block::default();
-        while !["END", "ELSE", "ELSEIF"].iter().any(|word| self.is(word)) {
-            if self.at >= self.tokens.len() {
+        while !self.is_any(&["END", "ELSE", "ELSEIF"]) {
+            if self.at_end() {
                 return Err(self.here());
             }
             self.step(&mut block)?;
@@ -149,44 +107,44 @@ impl ProgramParser<'_> {
         const BEYOND: &[&str] = &[
             "CASE", "CLOSE", "FETCH", "FOR", "GET", "ITERATE", "LOOP", "OPEN", "REPEAT", "RESIGNAL", "RETURN", "SIGNAL",
         ];
-        let (begins, mut label) = (self.at, String::new());
-        if self.punct(1, b':') && !self.punct(2, b'=') {
-            label = self.tokens.get(self.at).map(|token| self.name(*token)).unwrap_or_default();
-            self.at += 2;
+        let (begins, mut label) = (self.mark(), String::new());
+        if self.punct_at(1, b':') && !self.punct_at(2, b'=') {
+            label = self.label();
+            self.reset(begins + 2);
         }
-        if BEYOND.iter().any(|word| self.is(word)) {
+        if self.is_any(BEYOND) {
             return Err(self.here());
         }
-        if self.take("BEGIN") {
-            let _ = self.take("NOT") && self.take("ATOMIC");
+        if self.eat("BEGIN") {
+            let _ = self.eat("NOT") && self.eat("ATOMIC");
             let inner = self.steps()?;
-            self.expect("END")?;
+            self.need("END")?;
             block.steps.push(Step::Block(Block { label, ..inner }));
-        } else if self.take("IF") {
+        } else if self.eat("IF") {
             let mut branches = vec![self.branch("THEN")?];
-            while self.take("ELSEIF") {
+            while self.eat("ELSEIF") {
                 branches.push(self.branch("THEN")?);
             }
-            if self.take("ELSE") {
+            if self.eat("ELSE") {
                 branches.push((None, self.steps()?.steps));
             }
-            self.expect("END")?;
-            self.expect("IF")?;
+            self.need("END")?;
+            self.need("IF")?;
             block.steps.push(Step::If(branches));
-        } else if self.take("WHILE") {
+        } else if self.eat("WHILE") {
             let (condition, steps) = self.branch("DO")?;
-            self.expect("END")?;
-            self.expect("WHILE")?;
+            self.need("END")?;
+            self.need("WHILE")?;
             let repeated = Step::While(condition.unwrap_or_default(), steps);
             block.steps.push(Step::Block(Block { label, passes_errors: false, steps: vec![repeated] }));
-        } else if self.take("LEAVE") {
-            let label = self.tokens.get(self.at).map(|token| self.name(*token)).unwrap_or_default();
+        } else if self.eat("LEAVE") {
+            let label = self.label();
             block.steps.push(Step::Leave(label));
         } else {
-            let first = self.at;
+            let first = self.mark();
             self.skip_statement();
-            let part = self.tokens.get(first..self.at).unwrap_or_default();
-            let (Some(start), Some(end)) = (part.first(), part.last()) else { return self.end(begins) };
+            let part = self.since(first);
+            let (Some(start), Some(end)) = (part.first(), part.last()) else { return self.end_of_step(begins) };
             let is = |word: &str| part.iter().any(|token| token.is_word(self.text, word));
             match start.is_word(self.text, "DECLARE") {
                 true if is("CURSOR") || is("CONDITION") => return Err(start.span),
@@ -201,38 +159,37 @@ impl ProgramParser<'_> {
                 _ => block.steps.push(Step::Run(start.span.to(end.span))),
             }
         }
-        self.end(begins)
+        self.end_of_step(begins)
     }
 
     /// Steps over a label after END, and the semicolon.
-    fn end(&mut self, from: usize) -> Result<(), Span> {
+    fn end_of_step(&mut self, from: usize) -> Result<(), Span> {
         self.skip_statement();
-        self.at += usize::from(self.at < self.tokens.len());
-        if self.at == from { Err(self.here()) } else { Ok(()) }
+        self.bump();
+        if self.mark() == from { Err(self.here()) } else { Ok(()) }
     }
 
     fn skip_statement(&mut self) {
-        while self.at < self.tokens.len() && !self.punct(0, b';') {
-            self.at += 1;
+        while !self.at_end() && !self.punct_at(0, b';') {
+            self.bump();
         }
     }
 
     /// A condition, and what it runs.
     fn branch(&mut self, word: &str) -> Result<(Option<Span>, Vec<Step>), Span> {
-        let (start, first) = (self.at, self.here());
+        let (start, first) = (self.mark(), self.here());
         // CASE within a condition has THEN as well.
         let mut cases = 0;
         while cases > 0 || !self.is(word) {
-            if self.at >= self.tokens.len() || self.punct(0, b';') {
+            if self.at_end() || self.punct_at(0, b';') {
                 return Err(first);
             }
             cases += usize::from(self.is("CASE"));
             cases -= usize::from(cases > 0 && self.is("END"));
-            self.at += 1;
+            self.bump();
         }
-        let condition = self.tokens.get(self.at.wrapping_sub(1)).filter(|_| self.at > start);
-        let condition = condition.map(|last| first.to(last.span)).ok_or(first)?;
-        self.at += 1;
+        let condition = self.since(start).last().map(|last| first.to(last.span)).ok_or(first)?;
+        self.bump();
         Ok((Some(condition), self.steps()?.steps))
     }
 }

@@ -24,6 +24,38 @@ pub(crate) fn find_outside(tokens: &[Token], wanted: impl Fn(Token) -> bool) -> 
     tokens.iter().position(|token| parentheses.outside(*token) && wanted(*token))
 }
 
+/// Where the first of these keywords stands outside of parentheses; the number of tokens where none does.
+pub(crate) fn find_word(tokens: &[Token], text: &str, words: &[&str]) -> usize {
+    find_outside(tokens, |token| token.is_any(text, words)).unwrap_or(tokens.len())
+}
+
+/// The tokens before that keyword.
+pub(crate) fn up_to<'t>(tokens: &'t [Token], text: &str, words: &[&str]) -> &'t [Token] {
+    &tokens[..find_word(tokens, text, words)]
+}
+
+/// Where the parenthesis that the tokens begin with is closed; their number where it is not.
+pub(crate) fn closing(tokens: &[Token]) -> usize {
+    find_outside(tokens, |_| true).unwrap_or(tokens.len())
+}
+
+/// The parts of an expression between such keywords. Those in parentheses and in CASE .. END are their own.
+pub(crate) fn word_separated<'t>(
+    tokens: &'t [Token],
+    text: &'t str,
+    words: &'t [&'t str],
+) -> impl Iterator<Item = &'t [Token]> {
+    let (mut parentheses, mut cases) = (Parentheses::default(), 0_usize);
+    tokens.split(move |token| {
+        let is_outside = parentheses.outside(*token);
+        if is_outside {
+            cases += usize::from(token.is_word(text, "CASE"));
+            cases = cases.saturating_sub(token.is_word(text, "END").into());
+        }
+        is_outside && cases == 0 && token.is_any(text, words)
+    })
+}
+
 /// The parts between the commas that stand outside of parentheses.
 pub(crate) fn comma_separated(tokens: &[Token]) -> impl Iterator<Item = &[Token]> {
     let mut parentheses = Parentheses::default();

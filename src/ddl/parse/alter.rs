@@ -1,8 +1,8 @@
 //! ALTER TABLE.
 
-use super::cursor::Cursor;
 use super::key::Element;
 use crate::ddl::ast::{AlterTable, Append, Clause, Expr, ExprFacts, Operation, PartitionOp};
+use crate::sql::Cursor;
 
 impl Cursor<'_> {
     /// From what follows TABLE on.

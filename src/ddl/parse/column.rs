@@ -1,10 +1,9 @@
 //! Column definitions.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::{
     BaseType, CheckDef, ColumnDef, ColumnKey, ColumnPosition, DataType, Generated, GeneratedKind, TableOption,
 };
-use crate::sql::{Span, TokenKind};
+use crate::sql::{Cursor, Span, TokenKind};
 
 impl Cursor<'_> {
     /// A name, a type and attributes.

@@ -1,12 +1,11 @@
 //! CREATE TABLE, CREATE INDEX, DROP INDEX, views, sequences, databases.
 
-use super::cursor::Cursor;
 use super::key::Element;
 use crate::ddl::ast::{
     Append, Body, CreateIndex, CreateSource, CreateTable, CreateView, DatabaseDef, DropIndex, Ident, KeyDef, KeyOption,
     SequenceDef, TableOption,
 };
-use crate::sql::{Span, TokenKind};
+use crate::sql::{Cursor, Span, TokenKind};
 
 /// What stood between CREATE and the kind of object.
 #[derive(Clone, Copy, Debug, Default)]

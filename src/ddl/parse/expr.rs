@@ -1,8 +1,7 @@
 //! Expressions: where they end, and what they refer to.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::{DefaultValue, Expr, ExprFacts, Ident};
-use crate::sql::{Token, TokenKind};
+use crate::sql::{Cursor, Token, TokenKind};
 
 /// Words that stand in expressions and are neither columns nor, before a parenthesis, functions.
 const OPERATORS: &[&str] = &[

@@ -1,9 +1,8 @@
 //! What a statement is, from its first words.
 
 use super::create::CreateHead;
-use super::cursor::Cursor;
 use crate::ddl::ast::{Body, DropObjects, Ident, Kind, Maintenance, ObjectName, Rename};
-use crate::sql::TokenKind;
+use crate::sql::{Cursor, TokenKind};
 
 type Read = (Kind, Vec<ObjectName>, Body);
 

@@ -1,11 +1,10 @@
 //! Keys, foreign keys, checks and periods: what CREATE TABLE and ADD have in common.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::{
     CheckDef, ForeignKeyDef, Ident, IndexType, KeyDef, KeyOption, KeyPart, KeyType, References, ReferentialAction,
     TableOption,
 };
-use crate::sql::ServerVersion;
+use crate::sql::{Cursor, ServerVersion};
 
 /// What stands in the parentheses of CREATE TABLE, or after ADD, and is no column.
 pub(super) enum Element {

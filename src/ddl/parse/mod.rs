@@ -6,17 +6,16 @@
 mod alter;
 mod column;
 mod create;
-mod cursor;
 mod expr;
 mod head;
 mod key;
+mod names;
 mod options;
 mod partition;
 mod types;
 
 use super::ast::{Assignment, Scope, Statement};
-use crate::sql::{self, Dialect, TokenKind};
-use cursor::Cursor;
+use crate::sql::{self, Cursor, Dialect, TokenKind};
 
 /// Reads one statement, as [`crate::sql::split`] gives it.
 pub fn parse(text: &str, dialect: Dialect) -> Statement {

@@ -1,7 +1,7 @@
 //! Table options.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::TableOption;
+use crate::sql::Cursor;
 
 /// Options whose `=` may be left out and whose value is one word, string or number.
 const SIMPLE: &[&str] = &[

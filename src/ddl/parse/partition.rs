@@ -1,9 +1,9 @@
 //! PARTITION BY and partition definitions.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::{
     Ident, PartitionBy, PartitionDef, PartitionMethod, PartitionNames, PartitionValues, SubpartitionBy, SubpartitionDef,
 };
+use crate::sql::Cursor;
 
 impl Cursor<'_> {
     /// PARTITION BY and all that belongs to it.

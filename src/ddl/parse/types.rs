@@ -1,8 +1,7 @@
 //! Data types.
 
-use super::cursor::Cursor;
 use crate::ddl::ast::{BaseType, DataType, Ident};
-use crate::sql::TokenKind;
+use crate::sql::{Cursor, TokenKind};
 
 /// Types that are one word.
 const NAMES: &[(&str, BaseType)] = &[

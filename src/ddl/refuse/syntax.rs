@@ -9,83 +9,12 @@ use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Body, Class, Ident, Kind, Operation};
 use crate::ddl::knowledge::{Feature, features, reserved_since};
-use crate::sql::{Dialect, Span, Token, TokenKind, tokens};
+use crate::sql::{Cursor, Span, TokenKind, tokens};
 
-/// The tokens of a statement, or of a part of it.
-#[derive(Clone, Copy)]
-struct Words<'a> {
-    text: &'a str,
-    tokens: &'a [Token],
-    dialect: Dialect,
-}
-
-impl<'a> Words<'a> {
-    /// Those that stand in a span.
-    fn within(self, span: Span) -> Self {
-        let from = self.tokens.partition_point(|token| token.span.start < span.start);
-        let to = self.tokens.partition_point(|token| token.span.start < span.end);
-        Self { tokens: self.tokens.get(from..to).unwrap_or_default(), ..self }
-    }
-
-    /// Those after a byte.
-    fn after(self, end: u32) -> Self {
-        let from = self.tokens.partition_point(|token| token.span.start < end);
-        Self { tokens: &self.tokens[from..], ..self }
-    }
-
-    fn is(self, index: usize, word: &str) -> bool {
-        self.tokens.get(index).is_some_and(|token| token.is_word(self.text, word))
-    }
-
-    fn is_any(self, index: usize, words: &[&str]) -> bool {
-        self.tokens.get(index).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
-    }
-
-    fn begins(self, words: &[&str]) -> bool {
-        words.iter().enumerate().all(|(index, word)| self.is(index, word))
-    }
-
-    fn punct(self, index: usize, byte: u8) -> bool {
-        self.tokens.get(index).is_some_and(|token| token.kind == TokenKind::Punct(byte))
-    }
-
-    /// The places that no parenthesis opened here holds.
-    fn outside(self) -> impl Iterator<Item = usize> + 'a {
-        let mut depth = 0_usize;
-        self.tokens.iter().enumerate().filter_map(move |(index, token)| {
-            match token.kind {
-                TokenKind::Punct(b'(') => {
-                    depth += 1;
-                    return (depth == 1).then_some(index);
-                }
-                TokenKind::Punct(b')') => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            (depth == 0).then_some(index)
-        })
-    }
-
-    fn find(self, words: &[&str]) -> Option<usize> {
-        self.outside().find(|index| self.is_any(*index, words))
-    }
-
-    /// The first such character that no parenthesis holds.
-    fn find_punct(self, byte: u8) -> Option<usize> {
-        self.outside().find(|index| self.punct(*index, byte))
-    }
-
-    /// The refusal of a word before which a comma is missing.
-    fn missing_comma(self, index: usize) -> Refusal {
-        Refusal::syntax(self.span(index), format!("A comma is missing before {}.", self.text(index).to_uppercase()))
-    }
-
-    fn span(self, index: usize) -> Option<Span> {
-        self.tokens.get(index).map(|token| token.span)
-    }
-
-    fn text(self, index: usize) -> &'a str {
-        self.tokens.get(index).map_or("", |token| token.text(self.text))
-    }
+/// The refusal of a word before which a comma is missing.
+fn missing_comma(words: Cursor<'_>, index: usize) -> Refusal {
+    let text = format!("A comma is missing before {}.", words.text_at(index).to_uppercase());
+    Refusal::syntax(words.span_at(index), text)
 }
 
 /// Why the server cannot read the statement.
@@ -98,7 +27,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
     let mut found: Vec<Refusal> =
         features(statement, scene.text, dialect).into_iter().filter_map(|feature| missing(scene, feature)).collect();
     let all = tokens(scene.text, dialect);
-    let words = Words { text: scene.text, tokens: &all, dialect };
+    let words = Cursor::new(scene.text, dialect, &all);
     match &statement.body {
         Body::AlterTable(alter) => {
             clauses::commas(words.after(alter.table.span().end), &mut found);
@@ -142,10 +71,10 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
         }
         Body::DropIndex(drop) => {
             let rest = words.after(drop.table.span().end);
-            if rest.is_any(0, &["ALGORITHM", "LOCK"]) {
-                let (table, key, own) = (drop.table.qualified(None), &drop.name.value, rest.text(0).to_uppercase());
+            if rest.is_any_at(0, &["ALGORITHM", "LOCK"]) {
+                let (table, key, own) = (drop.table.qualified(None), &drop.name.value, rest.text_at(0).to_uppercase());
                 let text = format!("DROP INDEX takes no {own}. Write ALTER TABLE {table} DROP INDEX `{key}`, {own}=..");
-                found.push(Refusal::syntax(rest.span(0), text));
+                found.push(Refusal::syntax(rest.span_at(0), text));
             }
         }
         Body::Opaque => found.extend(whole(statement.kind, words)),
@@ -194,13 +123,13 @@ fn new_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, foun
 }
 
 /// Statements of which only the head was understood.
-fn whole(kind: Kind, words: Words<'_>) -> Option<Refusal> {
-    let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span(index), text));
-    let exists = words.find(&["IF"]).filter(|index| words.is_any(index + 1, &["EXISTS", "NOT"]));
+fn whole(kind: Kind, words: Cursor<'_>) -> Option<Refusal> {
+    let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span_at(index), text));
+    let exists = words.find(&["IF"]).filter(|index| words.is_any_at(index + 1, &["EXISTS", "NOT"]));
     match kind {
         Kind::CreateIndex => {
             let on = words.find(&["ON"])?;
-            let opening = words.outside().find(|index| *index > on && words.punct(*index, b'('))?;
+            let opening = words.outside().find(|index| *index > on && words.punct_at(*index, b'('))?;
             refuse(clauses::expression(words, opening)?, clauses::functional(words))
         }
         Kind::TruncateTable if exists.is_some() => refuse(exists?, "TRUNCATE TABLE takes no IF EXISTS."),
@@ -212,7 +141,9 @@ fn whole(kind: Kind, words: Words<'_>) -> Option<Refusal> {
             let missing = words.find(&["TO"]).is_none();
             if missing { refuse(0, "TO is missing between the old and the new name.") } else { None }
         }
-        Kind::DropTable | Kind::DropView if words.find(&["EXIST"]).is_some_and(|index| words.is(index - 1, "IF")) => {
+        Kind::DropTable | Kind::DropView
+            if words.find(&["EXIST"]).is_some_and(|index| words.is_at(index - 1, "IF")) =>
+        {
             refuse(words.find(&["EXIST"])?, "It is called IF EXISTS.")
         }
         Kind::DropIndex => {
@@ -223,6 +154,6 @@ fn whole(kind: Kind, words: Words<'_>) -> Option<Refusal> {
     }
 }
 
-fn is_number(words: Words<'_>, index: usize) -> bool {
-    words.tokens.get(index).is_some_and(|token| token.kind == TokenKind::Number)
+fn is_number(words: Cursor<'_>, index: usize) -> bool {
+    words.ahead().get(index).is_some_and(|token| token.kind == TokenKind::Number)
 }

@@ -23,13 +23,15 @@ use crate::failure::sentence;
 use crate::migration::{Direction, Migration, Run, Runs, Text};
 use crate::plan::{ONE_TRANSACTION, Part, beyond_reading, part, routine};
 use crate::queries::{Name, Routine, SessionUse, called, with_quoted_target};
-use crate::sql::{self, Block, Dialect, Source, Step, Token, comma_separated, program, quote_text, text_of, tokens};
+use crate::sql::{self, Block, Dialect, ProgramStatement, Source, Step, Token, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
 const ANSWER: &str = "@galera_schema_answer";
 /// What a run says that stops at a condition. SIGNAL takes 128 characters on old servers.
 const OTHER_ANSWER: &str =
     "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
+
+const NOT_PREPARED: &str = "Its text was not prepared in this migration.";
 
 /// Calls within calls.
 const DEEPEST: usize = 16;
@@ -280,12 +282,8 @@ impl Follower {
         let quoted = with_quoted_target(sql, frame.dialect, |name| frame.locals.contains_key(name));
         let sql = quoted.as_deref().unwrap_or(sql);
         let tokens = tokens(sql, frame.dialect);
-        let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(sql, word));
-        let name =
-            |at: usize| tokens.get(at).map_or_else(String::new, |it| it.unquoted(sql, frame.dialect).to_lowercase());
-        let from = |at: usize| text_of(sql, tokens.get(at..).unwrap_or_default()).unwrap_or_default();
-        if is(0, "DECLARE") {
-            return self.declare(sql, &tokens, frame).await;
+        if let Some(statement) = ProgramStatement::read(sql, frame.dialect, &tokens) {
+            return self.program_statement(sql, statement, frame, depth).await;
         }
         let tree = crate::ddl::parse(sql, frame.dialect);
         match tree.kind {
@@ -296,29 +294,8 @@ impl Follower {
                     self.push(Some(sql.to_owned()), frame);
                 }
             }
-            Kind::Prepare if is(2, "FROM") => {
-                let text = self.text(from(3), frame).await?;
-                self.prepared.insert(name(1), (text, frame.database.clone()));
-            }
-            Kind::Execute => {
-                let using = sql::find_outside(&tokens, |token| token.is_word(sql, "USING"));
-                let expression = tokens.get(2..using.unwrap_or(tokens.len())).and_then(|it| text_of(sql, it));
-                let (text, database) = match is(1, "IMMEDIATE") {
-                    true => (self.text(expression.unwrap_or_default(), frame).await?, frame.database.clone()),
-                    false => match self.prepared.get(&name(1)) {
-                        Some(prepared) => prepared.clone(),
-                        None => return Err(NotFollowed::unclear("Its text was not prepared in this migration.")),
-                    },
-                };
-                let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
-                if let Some(using) = using {
-                    return self.with_parameters(text, from(using), &Frame { database, ..frame.clone() });
-                }
-                // It does not see the program's variables.
-                let mut outside = Frame { database, ..frame.without_locals() };
-                Box::pin(self.simple(text, &mut outside, depth + 1)).await?;
-            }
-            Kind::Compound | Kind::Call => Box::pin(self.call_or_block(sql, &tree, frame, depth)).await?,
+            Kind::Execute => return Err(NotFollowed::unclear(NOT_PREPARED)),
+            Kind::Compound | Kind::Call => Box::pin(self.call_or_block(sql, tree.kind, frame, depth)).await?,
             Kind::CreateProcedure => {
                 if let Some(name) = tree.objects.first() {
                     let name = name.qualified(frame.database.as_deref()).to_lowercase();
@@ -349,6 +326,48 @@ impl Follower {
             }
         }
         Ok(())
+    }
+
+    /// CALL, DECLARE, PREPARE or EXECUTE.
+    async fn program_statement(
+        &mut self,
+        sql: &str,
+        statement: ProgramStatement<'_>,
+        frame: &mut Frame,
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let dialect = frame.dialect;
+        let lower = |name: Token| name.unquoted(sql, dialect).to_lowercase();
+        let written = |expression: &[Token]| text_of(sql, expression).unwrap_or_default();
+        let ((text, database), using) = match statement {
+            ProgramStatement::Call { .. } => return Box::pin(self.call_or_block(sql, Kind::Call, frame, depth)).await,
+            ProgramStatement::Declare { names, data_type, default } => {
+                let kind =
+                    text_of(sql, data_type).ok_or_else(|| NotFollowed::unclear("A DECLARE could not be read."))?;
+                for name in names {
+                    let local = self.local(kind, text_of(sql, default).unwrap_or("NULL"), frame).await?;
+                    frame.locals.insert(lower(name), local);
+                }
+                return Ok(());
+            }
+            ProgramStatement::Prepare { name, text } => {
+                let text = self.text(written(text), frame).await?;
+                self.prepared.insert(lower(name), (text, frame.database.clone()));
+                return Ok(());
+            }
+            ProgramStatement::ExecuteImmediate { text, using } => {
+                ((self.text(written(text), frame).await?, frame.database.clone()), using)
+            }
+            ProgramStatement::Execute { name, using } => {
+                (self.prepared.get(&lower(name)).cloned().ok_or_else(|| NotFollowed::unclear(NOT_PREPARED))?, using)
+            }
+        };
+        let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
+        if !using.is_empty() {
+            return self.with_parameters(text, written(using), &Frame { database, ..frame.clone() });
+        }
+        // It does not see the program's variables.
+        Box::pin(self.simple(text, &mut Frame { database, ..frame.without_locals() }, depth + 1)).await
     }
 
     /// A prepared text with parameters. Only the server can put them in, so it must hold no DDL.
@@ -499,13 +518,7 @@ impl Follower {
     }
 
     /// A CALL, or a block.
-    async fn call_or_block(
-        &mut self,
-        sql: &str,
-        tree: &Statement,
-        frame: &Frame,
-        depth: usize,
-    ) -> Result<(), NotFollowed> {
+    async fn call_or_block(&mut self, sql: &str, kind: Kind, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
         let whole = frame.alone(sql, true);
         let routine = self.routine(&whole, frame).await?;
         if let Some(routine) = &routine
@@ -515,7 +528,7 @@ impl Follower {
             return Ok(());
         }
         let before = (self.runs.len(), self.steps.clone());
-        let followed = match tree.kind {
+        let followed = match kind {
             Kind::Call => self.call(sql, frame, depth).await,
             _ => self.program(sql, frame, frame.without_locals(), &[], depth).await,
         };
@@ -559,9 +572,7 @@ impl Follower {
         let mut seen = Vec::new();
         while let Some((text, dialect, home)) = texts.pop() {
             let inner = sql::body(&text, dialect).into_iter().map(|span| span.of(&text));
-            let is_call = |sql: &&str| tokens(sql, dialect).first().is_some_and(|first| first.is_word(sql, "CALL"));
-            for (database, name) in inner.chain([text.as_str()]).filter(is_call).filter_map(|sql| called(sql, dialect))
-            {
+            for (database, name) in inner.chain([text.as_str()]).filter_map(|sql| called(sql, dialect)) {
                 let name = (database.or_else(|| home.clone()), name);
                 if seen.contains(&name) {
                     continue;
@@ -601,18 +612,19 @@ impl Follower {
     }
 
     async fn call(&mut self, sql: &str, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
-        let (database, name) =
-            called(sql, frame.dialect).ok_or_else(|| NotFollowed::unclear("It calls no procedure."))?;
-        let name = (database.or_else(|| frame.database.clone()), name);
+        let tokens = tokens(sql, frame.dialect);
+        let Some(ProgramStatement::Call { database, name, arguments }) =
+            ProgramStatement::read(sql, frame.dialect, &tokens)
+        else {
+            return Err(NotFollowed::unclear("It calls no procedure."));
+        };
+        let unquoted = |name: Token| name.unquoted(sql, frame.dialect).into_owned();
+        let name = (database.map(unquoted).or_else(|| frame.database.clone()), unquoted(name));
         let (text, dialect, mode) = self.procedure(&name, frame.dialect).await?;
         if dialect != frame.dialect {
             return Err(NotFollowed::unclear("The procedure was made under another sql_mode."));
         }
-        let tokens = tokens(sql, frame.dialect);
-        let open = tokens.iter().position(|token| token.is_punct(b'(')).unwrap_or(tokens.len());
-        let close = tokens.iter().rposition(|token| token.is_punct(b')')).unwrap_or(0);
-        let listed = comma_separated(tokens.get(open + 1..close).unwrap_or_default());
-        let arguments: Vec<&str> = listed.filter_map(|argument| text_of(sql, argument)).collect();
+        let arguments: Vec<&str> = arguments.into_iter().filter_map(|argument| text_of(sql, argument)).collect();
         // It runs in the mode in which it was made, and gives the caller's back.
         let callers = self.mode().await?;
         self.set_mode(&mode, frame).await?;
@@ -654,20 +666,6 @@ impl Follower {
             inside.locals.insert(name.clone(), self.local(kind.of(sql).trim(), argument, caller).await?);
         }
         self.block(&program.body, sql, &mut inside, depth + 1).await.map(|_| ())
-    }
-
-    /// `DECLARE a, b INT DEFAULT 0`
-    async fn declare(&mut self, sql: &str, tokens: &[Token], frame: &mut Frame) -> Result<(), NotFollowed> {
-        let names = 1 + 2 * (2..tokens.len()).step_by(2).take_while(|at| tokens[*at].is_punct(b',')).count();
-        let default = tokens.iter().position(|token| token.is_word(sql, "DEFAULT")).unwrap_or(tokens.len());
-        let kind = tokens.get(names + 1..default).and_then(|kind| text_of(sql, kind));
-        let kind = kind.ok_or_else(|| NotFollowed::unclear("A DECLARE could not be read."))?;
-        let value = tokens.get(default + 1..).and_then(|value| text_of(sql, value)).unwrap_or("NULL");
-        for name in tokens[1..=names].iter().step_by(2) {
-            let local = self.local(kind, value, frame).await?;
-            frame.locals.insert(name.unquoted(sql, frame.dialect).to_lowercase(), local);
-        }
-        Ok(())
     }
 
     /// A new variable of a program, with its first value.

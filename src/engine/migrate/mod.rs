@@ -39,7 +39,7 @@ use crate::migration::Text;
 use crate::plan::{DATA_LOSS, Grant, LOCK_RELEASED, Method, Override, Plan, Strategy, When};
 use crate::report::track::Board;
 use crate::run::{Outcome, RunKind, RunState};
-use crate::sql::{Dialect, tokens, without_secrets};
+use crate::sql::{Cursor, Dialect, tokens, without_secrets};
 
 /// How often is looked whether the lease is free.
 const LOOK: Duration = Duration::from_millis(500);
@@ -506,9 +506,7 @@ impl<'a> Migration<'a> {
 /// Whether a statement leaves the schema as it is where it has run before, and whatever came after it.
 fn is_harmless(sql: &str, dialect: Dialect) -> bool {
     let kind = crate::ddl::parse(sql, dialect).kind;
-    let words = tokens(sql, dialect);
-    let is = |at: usize, word: &str| words.get(at).is_some_and(|token| token.is_word(sql, word));
-    let only_once = (0..words.len()).any(|at| is(at, "IF") && is(at + 1, "NOT") && is(at + 2, "EXISTS"));
+    let only_once = Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();
     kind == Kind::TruncateTable || kind.name().starts_with("create_") && only_once
 }
 

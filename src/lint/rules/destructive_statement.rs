@@ -6,8 +6,9 @@ use foldhash::{HashMap, HashSet};
 
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
-use crate::lint::{Group, NameChange, ParsedFile, Problem, Reach, Rule, Severity, Sink, Unit};
+use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::{is_versioned, stands_alone};
+use crate::queries::Reach;
 
 pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/destructive-statement.md"))
@@ -84,7 +85,7 @@ fn uninstalls(file: &ParsedFile<'_>) -> bool {
 /// Tables that say which migration ran last, and that the file fills.
 fn versions(file: &ParsedFile<'_>) -> HashSet<String> {
     let filled = file.units.iter().filter_map(|unit| Some((unit, unit.dml()?)));
-    filled.filter(|(unit, dml)| dml.keeps_version(unit)).map(|(_, dml)| dml.table.name.value.clone()).collect()
+    filled.filter(|(unit, dml)| unit.keeps_version(dml)).map(|(_, dml)| dml.table.name.value.clone()).collect()
 }
 
 /// Whether the statement stands where a history makes its first tables. With IF EXISTS it is about an older installation.

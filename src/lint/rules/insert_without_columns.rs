@@ -3,7 +3,7 @@
 use foldhash::HashSet;
 
 use crate::ddl::model::Visibility;
-use crate::lint::{DmlKind, Group, ParsedFile, Rule, Severity, Sink, Unit};
+use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::migration::{is_versioned, names_its_version};
 use crate::sql::{Lexer, Token, TokenKind};
 
@@ -16,7 +16,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // A file of a history runs once, on the columns of that moment.
     let in_history = || file.context.among_others && (is_versioned(file.path) || names_its_version(file.path));
     for unit in &file.units {
-        let Some(dml) = unit.dml().filter(|dml| dml.verb == DmlKind::Insert) else { continue };
+        let Some(dml) = unit.dml().filter(|dml| dml.verb.inserts()) else { continue };
         let Some(next) = dml.next else { continue };
         if let (Some(table), Some(values)) = (&unit.before, values(unit, next)) {
             let columns = table.columns.iter().filter(|column| column.visibility == Visibility::Visible).count();
@@ -40,7 +40,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             continue;
         }
         // Once for a table is enough.
-        if !reported.insert(dml.table.qualified(unit.database.as_deref())) || dml.keeps_version(unit) {
+        if !reported.insert(dml.table.qualified(unit.database.as_deref())) || unit.keeps_version(dml) {
             continue;
         }
         let message = format!(

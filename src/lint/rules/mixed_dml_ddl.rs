@@ -1,10 +1,10 @@
 //! Schema and rows changed in one file.
 
 use crate::ddl::ast::{Body, Kind};
-use crate::lint::dml::names_a_version;
-use crate::lint::{Dml, DmlKind, Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
+use crate::lint::version_rows::names_a_version;
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::Direction;
-use crate::queries::change;
+use crate::queries::{Head, change};
 use crate::sql::{Lexer, LineIndex, Token, TokenKind};
 
 pub(in crate::lint) const RULE: Rule = Rule::new("mixed-dml-ddl", Group::Migration, Severity::Info)
@@ -29,7 +29,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let begins =
         |unit: &Unit<'_>| unit.tokens().first().is_some_and(|token| token.is_any(unit.sql, &["BEGIN", "START"]));
     let transaction = transaction.last().filter(|unit| begins(unit));
-    let of_an_old_table = |unit: &Unit<'_>, dml: &Dml| !file.is_new(unit, &dml.table) && !dml.keeps_version(unit);
+    let of_an_old_table = |unit: &Unit<'_>, dml: &Head| !file.is_new(unit, &dml.table) && !unit.keeps_version(dml);
     let changes = || up().filter_map(|unit| Some((unit, unit.dml()?))).filter(|(unit, dml)| of_an_old_table(unit, dml));
     let Some(first) = changes().next() else {
         if let Some(transaction) = transaction {
@@ -72,8 +72,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 /// Whether an INSERT writes out the keys of its rows, so that the server refuses them the second time. As a rule the first column is
 /// the key of a table that is not known.
-fn writes_key(unit: &Unit<'_>, dml: &Dml) -> bool {
-    let Some(next) = dml.next.filter(|_| dml.verb == DmlKind::Insert) else { return false };
+fn writes_key(unit: &Unit<'_>, dml: &Head) -> bool {
+    let Some(next) = dml.next.filter(|_| dml.verb.inserts()) else { return false };
     let text = unit.sql;
     let tokens = Lexer::new(text, unit.dialect).significant();
     let after = tokens.skip_while(|token| token.span.start < next.span.start);

@@ -2,6 +2,7 @@
 
 use crate::ddl::ast::Kind;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
+use crate::sql::Cursor;
 
 pub(super) const RULE: Rule = Rule::new("read-lock", Group::Galera, Severity::Error)
     .on_the_way_down()
@@ -11,12 +12,12 @@ pub(super) const RULE: Rule = Rule::new("read-lock", Group::Galera, Severity::Er
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in file.units.iter().filter(|unit| unit.ast.kind == Kind::Flush) {
         let tokens = unit.tokens();
-        let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.is_word(unit.sql, word));
-        let all_tables = (1..tokens.len()).find(|at| is(*at, "TABLES") || is(*at, "TABLE"));
+        let words = Cursor::new(unit.sql, unit.dialect, tokens);
+        let all_tables = (1..tokens.len()).find(|at| words.is_at(*at, "TABLES") || words.is_at(*at, "TABLE"));
         let locks = all_tables.is_some_and(|at| {
             let rest = at + 1..tokens.len();
-            rest.clone().any(|at| is(at, "WITH") && is(at + 1, "READ") && is(at + 2, "LOCK"))
-                || rest.into_iter().any(|at| is(at, "FOR") && is(at + 1, "EXPORT"))
+            rest.clone().any(|at| words.is_at(at, "WITH") && words.is_at(at + 1, "READ") && words.is_at(at + 2, "LOCK"))
+                || rest.into_iter().any(|at| words.is_at(at, "FOR") && words.is_at(at + 1, "EXPORT"))
         });
         if locks {
             let message = "The lock pauses this node's replication: its queue grows until flow control stops the writes of the \

@@ -3,8 +3,9 @@
 use super::non_innodb_engine::is_local;
 use crate::ddl::ast::Ident;
 use crate::ddl::knowledge::features;
-use crate::lint::{DmlKind, Group, ParsedFile, Problem, Reach, Rule, Severity, Sink};
+use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::plan::thousands;
+use crate::queries::{Reach, Verb};
 
 pub(super) const RULE: Rule = Rule::new("unbatched-dml", Group::Data, Severity::Warning)
     .needs_context()
@@ -41,14 +42,14 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         // What is read decides how much an INSERT writes, also into a table that is new.
         let old = |table| !file.is_new(unit, table) && !file.has_few_rows(unit, table);
         let matters = match dml.verb {
-            DmlKind::Insert => tables.iter().any(old),
-            DmlKind::Update | DmlKind::Delete => old(&dml.table),
+            Verb::Insert | Verb::Replace => tables.iter().any(old),
+            Verb::Update | Verb::Delete => old(&dml.table),
         };
         let small = |table: &crate::ddl::ast::ObjectName| {
             table.name.value.eq_ignore_ascii_case("dual")
                 || table.database.as_ref().is_some_and(|name| SMALL.contains(&name.value.to_lowercase().as_str()))
         };
-        if reach == Reach::Some || !matters || tables.iter().all(small) || dml.keeps_version(unit) {
+        if reach == Reach::Some || !matters || tables.iter().all(small) || unit.keeps_version(dml) {
             continue;
         }
         if file.changes_nothing(unit)
@@ -70,17 +71,17 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         let table = unit.quoted(&dml.table);
         let does = match (dml.verb, reach) {
-            (DmlKind::Insert, _) => format!("{table} gets as many rows as the query finds"),
-            (DmlKind::Update, Reach::All) if tables.len() > 1 => {
+            (Verb::Insert | Verb::Replace, _) => format!("{table} gets as many rows as the query finds"),
+            (Verb::Update, Reach::All) if tables.len() > 1 => {
                 format!("Every row of {table} that has a match is changed")
             }
-            (DmlKind::Update, Reach::All) => format!("Every row of {table} is changed"),
-            (DmlKind::Update, _) => format!("Perhaps most rows of {table} are changed"),
-            (DmlKind::Delete, Reach::All) if tables.len() > 1 => {
+            (Verb::Update, Reach::All) => format!("Every row of {table} is changed"),
+            (Verb::Update, _) => format!("Perhaps most rows of {table} are changed"),
+            (Verb::Delete, Reach::All) if tables.len() > 1 => {
                 format!("Every row of {table} that has a match is deleted")
             }
-            (DmlKind::Delete, Reach::All) => format!("Every row of {table} is deleted"),
-            (DmlKind::Delete, _) => format!("Every row of {table} that fits the condition is deleted"),
+            (Verb::Delete, Reach::All) => format!("Every row of {table} is deleted"),
+            (Verb::Delete, _) => format!("Every row of {table} that fits the condition is deleted"),
         };
         let size = match rows {
             Some(rows) => format!(" There may be {} of them.", thousands(rows)),

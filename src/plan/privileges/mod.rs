@@ -2,15 +2,13 @@
 //! `sql_alter.cc`, `sql_partition_admin.cc`, `sql_view.cc`, `sql_trigger.cc`, `events.cc`, `sql_admin.cc`). No more than
 //! that: to ask for a privilege that is not needed would refuse what works.
 
-mod words;
-
 use serde::{Deserialize, Serialize};
 
 use crate::ddl::ast::{
     Body, CreateSource, CreateTable, Kind, ObjectName, Operation, PartitionOp, References, Statement,
 };
-use crate::sql::{Dialect, TableName};
-use words::{Definer, Words};
+use crate::sql::{Cursor, Dialect, TableName, tokens};
+use definer::{Definer, HEAD, definer};
 
 /// Where a privilege is granted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,9 +85,11 @@ pub struct Need {
 
 /// What `tree`, read from `text`, takes. Names without a database lie in `database`.
 pub fn needs(tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> Vec<Need> {
-    let mut reader = NeedsReader { words: Words::of(tree.span.of(text), dialect), database, needs: Vec::new() };
+    let text = tree.span.of(text);
+    let tokens = tokens(text, dialect);
+    let mut reader = NeedsReader { words: Cursor::new(text, dialect, &tokens), database, needs: Vec::new() };
     reader.statement(tree);
-    if let Some(definer) = reader.words.definer().filter(|_| has_definer(tree.kind)) {
+    if let Some(definer) = definer(reader.words).filter(|_| has_definer(tree.kind)) {
         reader.definer(definer);
     }
     reader.needs
@@ -107,7 +107,7 @@ fn right(privilege: &str, on: Level) -> Right {
 }
 
 struct NeedsReader<'a> {
-    words: Words<'a>,
+    words: Cursor<'a>,
     database: Option<&'a str>,
     needs: Vec<Need>,
 }
@@ -164,7 +164,7 @@ impl NeedsReader<'_> {
             K::InstallPlugin | K::InstallSoname => self.plugin("INSERT"),
             K::UninstallPlugin | K::UninstallSoname => self.plugin("DELETE"),
             // FLUSH STATUS is the session's own affair on some versions.
-            K::Flush if self.words.has("STATUS") => {}
+            K::Flush if self.words.find_phrase(&["STATUS"]).is_some() => {}
             K::Flush => self.need(&["RELOAD"], Some(Level::Everything)),
             K::Grant | K::Revoke => {
                 let all = vec![right("GRANT OPTION", Level::Everything)];
@@ -328,11 +328,11 @@ impl NeedsReader<'_> {
     }
 
     fn create_routine(&mut self, tree: &Statement) {
-        if self.words.has("SONAME") {
+        if self.words.find_phrase(&["SONAME"]).is_some() {
             return self.need(&["INSERT"], Some(Level::Database("mysql".to_owned())));
         }
         self.in_database("CREATE ROUTINE", &tree.objects);
-        if self.words.has_in_head(&["OR", "REPLACE"]) {
+        if self.words.find_phrase(&["OR", "REPLACE"]).is_some_and(|at| at + 2 <= HEAD) {
             self.routine(tree);
         }
         if tree.kind == Kind::CreateFunction {
@@ -369,7 +369,7 @@ impl NeedsReader<'_> {
 
     /// A query is not read; what it takes is not known, unless the account may read everything.
     fn reads(&mut self) {
-        if self.words.has("FROM") {
+        if self.words.find_phrase(&["FROM"]).is_some() {
             self.unsure(vec![right("SELECT", Level::Everything)], "what its query reads");
         }
     }
@@ -431,5 +431,6 @@ pub(super) fn routine_word(kind: Kind) -> &'static str {
     }
 }
 
+mod definer;
 #[cfg(test)]
 mod tests;

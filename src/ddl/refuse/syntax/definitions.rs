@@ -1,12 +1,12 @@
 //! Definitions of columns and tables.
 
-use super::{Words, clauses};
+use super::{clauses, missing_comma};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{BaseType, ColumnDef, DataType, TableOption};
-use crate::sql::{Span, TokenKind};
+use crate::sql::{Cursor, Span, TokenKind};
 
 /// What is wrong with a column that reads well otherwise. `words` are those of its definition.
-pub(super) fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
+pub(super) fn column(words: Cursor<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
     let named = words.within(def.data_type.span);
     if let Some(text) = of_oracle(named).or_else(|| data_type(&def.data_type)) {
         found.push(Refusal::syntax(def.data_type.span, text));
@@ -15,38 +15,35 @@ pub(super) fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>
     let own = words
         .outside()
         .skip(2)
-        .find(|index| words.is_any(*index, &["ALGORITHM", "ENGINE", "LOCK"]) && words.punct(index + 1, b'='));
-    found.extend(own.map(|index| words.missing_comma(index)));
-    let foreign = words.outside().skip(2).find(|index| words.is_any(*index, &["COLUMN_FORMAT", "STORAGE"]));
-    if let Some(index) = foreign.filter(|index| !words.punct(index + 1, b'=')) {
-        let text = format!("`{}`: MariaDB has no {} here.", def.name.value, words.text(index).to_uppercase());
-        found.push(Refusal::syntax(words.span(index), text));
+        .find(|index| words.is_any_at(*index, &["ALGORITHM", "ENGINE", "LOCK"]) && words.punct_at(index + 1, b'='));
+    found.extend(own.map(|index| missing_comma(words, index)));
+    let foreign = words.outside().skip(2).find(|index| words.is_any_at(*index, &["COLUMN_FORMAT", "STORAGE"]));
+    if let Some(index) = foreign.filter(|index| !words.punct_at(index + 1, b'=')) {
+        let text = format!("`{}`: MariaDB has no {} here.", def.name.value, words.text_at(index).to_uppercase());
+        found.push(Refusal::syntax(words.span_at(index), text));
     }
     // `CHARSET=x` is an option of tables; a column has none.
-    let equal = words
-        .outside()
-        .find(|index| words.punct(index + 1, b'=') && words.is_any(*index, &["COLLATE", "CHARSET", "SET", "COMMENT"]));
+    let equal = words.outside().find(|index| {
+        words.punct_at(index + 1, b'=') && words.is_any_at(*index, &["COLLATE", "CHARSET", "SET", "COMMENT"])
+    });
     if let Some(index) = equal {
-        let text = format!("{} of a column takes no equals sign.", words.text(index).to_uppercase());
-        found.push(Refusal::syntax(words.span(index + 1), text));
+        let text = format!("{} of a column takes no equals sign.", words.text_at(index).to_uppercase());
+        found.push(Refusal::syntax(words.span_at(index + 1), text));
     }
     let Some(generated) = &def.generated else { return };
     let name = &def.name.value;
-    let before = Words {
-        tokens: &words.tokens[..words.tokens.partition_point(|t| t.span.end <= generated.expr.span.start)],
-        ..words
-    };
+    let before = words.within(Span::new(0, generated.expr.span.start));
     let early = before.find(&["NOT", "NULL", "DEFAULT", "AUTO_INCREMENT", "COMMENT", "PRIMARY", "UNIQUE"]);
     if let Some(index) = early.filter(|index| *index > 0) {
-        let text = format!("`{name}`: only the type stands before AS ({}).", words.text(index).to_uppercase());
-        found.push(Refusal::syntax(words.span(index), text));
+        let text = format!("`{name}`: only the type stands before AS ({}).", words.text_at(index).to_uppercase());
+        found.push(Refusal::syntax(words.span_at(index), text));
         return;
     }
     // The closing parenthesis, and how the value is kept.
     let mut after = words.after(generated.expr.span.end);
-    after.tokens = after.tokens.get(1..).unwrap_or_default();
+    after.bump();
     for index in after.outside() {
-        let word = after.text(index).to_uppercase();
+        let word = after.text_at(index).to_uppercase();
         let text = match word.as_str() {
             "COLLATE" | "CHARACTER" | "CHARSET" => {
                 format!("`{name}`: {word} belongs to the type and comes before AS.")
@@ -62,16 +59,16 @@ pub(super) fn column(words: Words<'_>, def: &ColumnDef, found: &mut Vec<Refusal>
             "CHECK" | "CONSTRAINT" | "REFERENCES" | "COMMENT" => return,
             _ => continue,
         };
-        found.push(Refusal::syntax(after.span(index), text));
+        found.push(Refusal::syntax(after.span_at(index), text));
         return;
     }
 }
 
 /// Types that only `sql_mode=ORACLE` has.
-fn of_oracle(words: Words<'_>) -> Option<String> {
+fn of_oracle(words: Cursor<'_>) -> Option<String> {
     let (name, instead) = [("CLOB", "LONGTEXT"), ("NUMBER", "DECIMAL"), ("RAW", "VARBINARY"), ("VARCHAR2", "VARCHAR")]
         .into_iter()
-        .find(|(name, _)| words.is(0, name))?;
+        .find(|(name, _)| words.is_at(0, name))?;
     (!words.dialect.oracle).then(|| format!("Only sql_mode=ORACLE has the type {name}. Write {instead}"))
 }
 
@@ -139,19 +136,20 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 /// Where a partition has LESS without THAN.
-pub(super) fn less(words: Words<'_>) -> Option<usize> {
-    (1..words.tokens.len())
-        .find(|index| words.is(index - 1, "VALUES") && words.is(*index, "LESS") && !words.is(index + 1, "THAN"))
+pub(super) fn less(words: Cursor<'_>) -> Option<usize> {
+    (1..words.ahead().len()).find(|index| {
+        words.is_at(index - 1, "VALUES") && words.is_at(*index, "LESS") && !words.is_at(index + 1, "THAN")
+    })
 }
 
-pub(super) fn without_than(words: Words<'_>, index: usize) -> Refusal {
-    Refusal::syntax(words.span(index), "THAN is missing: a partition by RANGE has VALUES LESS THAN (..).")
+pub(super) fn without_than(words: Cursor<'_>, index: usize) -> Refusal {
+    Refusal::syntax(words.span_at(index), "THAN is missing: a partition by RANGE has VALUES LESS THAN (..).")
 }
 
 /// Which mistake made a part of CREATE TABLE unreadable, where it is one of the usual.
-pub(super) fn mistaken(words: Words<'_>, span: Span) -> Option<Refusal> {
-    let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span(index).or(Some(span)), text));
-    if words.tokens.is_empty() {
+pub(super) fn mistaken(words: Cursor<'_>, span: Span) -> Option<Refusal> {
+    let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span_at(index).or(Some(span)), text));
+    if words.ahead().is_empty() {
         return refuse(0, "There is a comma too many, or a parenthesis that nothing closes.");
     }
     for (word, text) in ELSEWHERE {
@@ -159,25 +157,25 @@ pub(super) fn mistaken(words: Words<'_>, span: Span) -> Option<Refusal> {
             return refuse(index, text).map(|refusal| Refusal { foreign: Some(word), ..refusal });
         }
     }
-    if words.tokens[0].kind == TokenKind::String || words.punct(0, b'[') {
+    if words.ahead()[0].kind == TokenKind::String || words.punct_at(0, b'[') {
         return refuse(0, "A name stands in backquotes: `name`");
     }
     if let Some(index) = words.find_punct(b'[') {
         return refuse(index, "MariaDB has no arrays; JSON holds lists.");
     }
-    if let Some(index) = words.outside().find(|index| words.punct(*index, b':') && words.punct(index + 1, b':')) {
+    if let Some(index) = words.outside().find(|index| words.punct_at(*index, b':') && words.punct_at(index + 1, b':')) {
         return refuse(index, "A value names no type: leave out :: and what follows it.");
     }
     if let Some(index) = words.find(&["COMMENT"]) {
         return refuse(index, "A comment stands in quotes: COMMENT 'text'");
     }
-    if let Some(index) = words.find(&["ENUM", "SET"]).filter(|index| words.punct(index + 1, b'(')) {
+    if let Some(index) = words.find(&["ENUM", "SET"]).filter(|index| words.punct_at(index + 1, b'(')) {
         return refuse(index, "The members of ENUM and SET stand in quotes: ENUM('a', 'b')");
     }
-    if let Some(index) = words.find(&["DELETE", "UPDATE"]).filter(|index| *index > 0 && words.is(index - 1, "ON")) {
+    if let Some(index) = words.find(&["DELETE", "UPDATE"]).filter(|index| *index > 0 && words.is_at(index - 1, "ON")) {
         return refuse(index, "ON DELETE and ON UPDATE take CASCADE, SET NULL, SET DEFAULT, RESTRICT or NO ACTION.");
     }
-    let keyed = words.outside().take(4).any(|index| words.is_any(index, &["INDEX", "KEY", "UNIQUE"]));
+    let keyed = words.outside().take(4).any(|index| words.is_any_at(index, &["INDEX", "KEY", "UNIQUE"]));
     if keyed {
         let opening = words.find_punct(b'(');
         let parent = words.find(&["REFERENCES"]);
@@ -195,10 +193,10 @@ pub(super) fn mistaken(words: Words<'_>, span: Span) -> Option<Refusal> {
 }
 
 /// Options that read well and are none.
-pub(super) fn options(words: Words<'_>, options: &[TableOption], found: &mut Vec<Refusal>) {
+pub(super) fn options(words: Cursor<'_>, options: &[TableOption], found: &mut Vec<Refusal>) {
     for option in options {
         let here = words.within(option.span);
-        if here.is(0, "TYPE") {
+        if here.is_at(0, "TYPE") {
             found.push(Refusal::syntax(
                 option.span,
                 format!("MariaDB has no table option TYPE. Write ENGINE={}.", option.value),

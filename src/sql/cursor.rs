@@ -1,48 +1,102 @@
-//! Reading tokens one by one.
+//! The one way to read tokens: step by step, or by looking ahead.
 
-use crate::ddl::ast::{Ident, LockWait, ObjectName};
-use crate::sql::{Dialect, Span, Token, TokenKind, unquote};
+use super::{Dialect, Parentheses, Span, Token, TokenKind, unquote};
 
 /// A place in a statement's tokens. Methods that answer `Option` leave the place where it was, or anywhere, when they
 /// answer `None`: the caller then goes back to where its clause began.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cursor<'a> {
-    pub(super) text: &'a str,
-    pub(super) dialect: Dialect,
+pub(crate) struct Cursor<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) dialect: Dialect,
     tokens: &'a [Token],
     at: usize,
 }
 
 impl<'a> Cursor<'a> {
-    pub(super) fn new(text: &'a str, dialect: Dialect, tokens: &'a [Token]) -> Self {
+    pub(crate) fn new(text: &'a str, dialect: Dialect, tokens: &'a [Token]) -> Self {
         Self { text, dialect, tokens, at: 0 }
     }
 
     /// The token `ahead` of the next one.
-    pub(super) fn peek(&self, ahead: usize) -> Option<Token> {
+    pub(crate) fn peek(&self, ahead: usize) -> Option<Token> {
         self.tokens.get(self.at + ahead).copied()
     }
 
+    /// The tokens that are not read yet.
+    pub(crate) fn ahead(&self) -> &'a [Token] {
+        self.tokens.get(self.at..).unwrap_or_default()
+    }
+
+    /// A cursor at the first of other tokens of the same text.
+    pub(crate) fn over(self, tokens: &'a [Token]) -> Self {
+        Self { tokens, at: 0, ..self }
+    }
+
+    /// A cursor over the tokens that begin in a span.
+    pub(crate) fn within(self, span: Span) -> Self {
+        let place = |offset: u32| self.tokens.partition_point(|token| token.span.start < offset);
+        self.over(self.tokens.get(place(span.start)..place(span.end)).unwrap_or_default())
+    }
+
+    /// A cursor over the tokens after a byte.
+    pub(crate) fn after(self, end: u32) -> Self {
+        self.within(Span::new(end, u32::MAX))
+    }
+
+    /// Where the token `ahead` of the next one stands.
+    pub(crate) fn span_at(&self, ahead: usize) -> Option<Span> {
+        self.peek(ahead).map(|token| token.span)
+    }
+
+    /// Its text; empty where none stands.
+    pub(crate) fn text_at(&self, ahead: usize) -> &'a str {
+        self.peek(ahead).map_or("", |token| token.text(self.text))
+    }
+
+    /// How far ahead the tokens are that no parenthesis holds. The outermost parentheses count among them.
+    pub(crate) fn outside(self) -> impl Iterator<Item = usize> + 'a {
+        let (mut parentheses, mut was_outside) = (Parentheses::default(), true);
+        self.ahead().iter().enumerate().filter_map(move |(ahead, token)| {
+            let is_outside = parentheses.outside(*token);
+            (std::mem::replace(&mut was_outside, is_outside) || is_outside).then_some(ahead)
+        })
+    }
+
+    /// How far ahead the first of these keywords is that no parenthesis holds.
+    pub(crate) fn find(self, words: &[&str]) -> Option<usize> {
+        self.outside().find(|ahead| self.is_any_at(*ahead, words))
+    }
+
+    /// The same of a character.
+    pub(crate) fn find_punct(self, byte: u8) -> Option<usize> {
+        self.outside().find(|ahead| self.punct_at(*ahead, byte))
+    }
+
+    /// How far ahead these keywords first follow each other, in parentheses too.
+    pub(crate) fn find_phrase(&self, words: &[&str]) -> Option<usize> {
+        (0..self.ahead().len()).find(|ahead| Self { at: self.at + ahead, ..*self }.are(words))
+    }
+
     /// The number of the next token, to come back to.
-    pub(super) const fn mark(&self) -> usize {
+    pub(crate) const fn mark(&self) -> usize {
         self.at
     }
 
-    pub(super) fn reset(&mut self, mark: usize) {
+    pub(crate) fn reset(&mut self, mark: usize) {
         self.at = mark;
     }
 
-    pub(super) fn at_end(&self) -> bool {
+    pub(crate) fn at_end(&self) -> bool {
         self.at >= self.tokens.len()
     }
 
     /// The tokens from a mark up to here.
-    pub(super) fn since(&self, mark: usize) -> &'a [Token] {
+    pub(crate) fn since(&self, mark: usize) -> &'a [Token] {
         &self.tokens[mark.min(self.at)..self.at]
     }
 
     /// From the token at `mark` to the last one that was read.
-    pub(super) fn span_from(&self, mark: usize) -> Span {
+    pub(crate) fn span_from(&self, mark: usize) -> Span {
         match (self.tokens.get(mark), self.at.checked_sub(1).and_then(|last| self.tokens.get(last))) {
             (Some(first), Some(last)) if self.at > mark => Span::new(first.span.start, last.span.end),
             _ => Span::new(self.offset(), self.offset()),
@@ -50,19 +104,19 @@ impl<'a> Cursor<'a> {
     }
 
     /// After the last token that was read.
-    pub(super) fn offset(&self) -> u32 {
+    pub(crate) fn offset(&self) -> u32 {
         self.at.checked_sub(1).and_then(|last| self.tokens.get(last)).map_or(0, |token| token.span.end)
     }
 
     /// Reads any token.
-    pub(super) fn bump(&mut self) -> Option<Token> {
+    pub(crate) fn bump(&mut self) -> Option<Token> {
         let token = self.peek(0)?;
         self.at += 1;
         Some(token)
     }
 
     /// The word `ahead` of the next token; empty where none stands.
-    pub(super) fn word(&self, ahead: usize) -> &'a str {
+    pub(crate) fn word(&self, ahead: usize) -> &'a str {
         match self.peek(ahead) {
             Some(token) if token.kind == TokenKind::Word => token.text(self.text),
             _ => "",
@@ -71,47 +125,48 @@ impl<'a> Cursor<'a> {
 
     /// Whether the next token is this keyword.
     #[inline]
-    pub(super) fn is(&self, word: &str) -> bool {
+    pub(crate) fn is(&self, word: &str) -> bool {
         self.is_at(0, word)
     }
 
+    /// The same of the token `ahead` of the next one.
     #[inline]
-    fn is_at(&self, ahead: usize, word: &str) -> bool {
+    pub(crate) fn is_at(&self, ahead: usize, word: &str) -> bool {
         self.peek(ahead).is_some_and(|token| token.is_word(self.text, word))
     }
 
     /// Whether the next token is one of these keywords.
-    pub(super) fn is_any(&self, words: &[&str]) -> bool {
+    pub(crate) fn is_any(&self, words: &[&str]) -> bool {
         self.is_any_at(0, words)
     }
 
     /// The same of the token `ahead` of the next one.
-    pub(super) fn is_any_at(&self, ahead: usize, words: &[&str]) -> bool {
+    pub(crate) fn is_any_at(&self, ahead: usize, words: &[&str]) -> bool {
         self.peek(ahead).is_some_and(|token| words.iter().any(|word| token.is_word(self.text, word)))
     }
 
     /// Whether the next tokens are these keywords.
     #[inline]
-    pub(super) fn are(&self, words: &[&str]) -> bool {
+    pub(crate) fn are(&self, words: &[&str]) -> bool {
         words.iter().enumerate().all(|(ahead, word)| self.is_at(ahead, word))
     }
 
     /// Reads a keyword if it is the next token.
-    pub(super) fn eat(&mut self, word: &str) -> bool {
+    pub(crate) fn eat(&mut self, word: &str) -> bool {
         let found = self.is(word);
         self.at += usize::from(found);
         found
     }
 
     /// Reads one of these keywords.
-    pub(super) fn eat_any(&mut self, words: &[&str]) -> bool {
+    pub(crate) fn eat_any(&mut self, words: &[&str]) -> bool {
         let found = self.is_any(words);
         self.at += usize::from(found);
         found
     }
 
     /// Reads these keywords if all of them come next.
-    pub(super) fn eat_all(&mut self, words: &[&str]) -> bool {
+    pub(crate) fn eat_all(&mut self, words: &[&str]) -> bool {
         let found = self.are(words);
         if found {
             self.at += words.len();
@@ -120,92 +175,45 @@ impl<'a> Cursor<'a> {
     }
 
     /// A keyword that must come.
-    pub(super) fn expect(&mut self, word: &str) -> Option<()> {
+    pub(crate) fn expect(&mut self, word: &str) -> Option<()> {
         self.eat(word).then_some(())
     }
 
     /// Whether the next token is this character.
-    pub(super) fn is_punct(&self, byte: u8) -> bool {
+    pub(crate) fn is_punct(&self, byte: u8) -> bool {
         self.punct_at(0, byte)
     }
 
     /// Whether the token `ahead` of the next one is this character.
-    pub(super) fn punct_at(&self, ahead: usize, byte: u8) -> bool {
+    pub(crate) fn punct_at(&self, ahead: usize, byte: u8) -> bool {
         self.peek(ahead).is_some_and(|token| token.kind == TokenKind::Punct(byte))
     }
 
-    pub(super) fn eat_punct(&mut self, byte: u8) -> bool {
+    pub(crate) fn eat_punct(&mut self, byte: u8) -> bool {
         let found = self.is_punct(byte);
         self.at += usize::from(found);
         found
     }
 
-    pub(super) fn expect_punct(&mut self, byte: u8) -> Option<()> {
+    pub(crate) fn expect_punct(&mut self, byte: u8) -> Option<()> {
         self.eat_punct(byte).then_some(())
     }
 
     /// `=` or `:=`, where they may be left out.
-    pub(super) fn eat_equal(&mut self) -> bool {
+    pub(crate) fn eat_equal(&mut self) -> bool {
         if self.is_punct(b':') && self.punct_at(1, b'=') {
             self.at += 1;
         }
         self.eat_punct(b'=')
     }
 
-    pub(super) fn if_exists(&mut self) -> bool {
-        self.eat_all(&["IF", "EXISTS"])
-    }
-
-    pub(super) fn if_not_exists(&mut self) -> bool {
-        self.eat_all(&["IF", "NOT", "EXISTS"])
-    }
-
     /// What a token stands for.
-    pub(super) fn value(&self, token: Token) -> String {
+    pub(crate) fn value(&self, token: Token) -> String {
         unquote(token.text(self.text), token.kind, self.dialect).into_owned()
     }
 
-    /// Any identifier, quoted or not. Reserved words are not distinguished: the server did that before.
-    pub(super) fn ident(&mut self) -> Option<Ident> {
-        let token = self.peek(0).filter(|token| matches!(token.kind, TokenKind::Word | TokenKind::Quoted))?;
-        self.at += 1;
-        Some(Ident { value: self.value(token), span: token.span })
-    }
-
-    /// An identifier that names a database or a table, as the server keeps it.
-    pub(super) fn folded(&self, ident: Ident) -> Ident {
-        if self.dialect.folds_names { Ident { value: self.dialect.fold(&ident.value).into(), ..ident } } else { ident }
-    }
-
-    /// `name` or `db.name` of a table, a view or a sequence.
-    pub(super) fn object_name(&mut self) -> Option<ObjectName> {
-        let ObjectName { database, name } = self.program_name()?;
-        Some(ObjectName { database, name: self.folded(name) })
-    }
-
-    /// The same of a trigger, a routine or an event. Their names keep their case.
-    pub(super) fn program_name(&mut self) -> Option<ObjectName> {
-        // A leading dot stands for the default database.
-        let dot = self.eat_punct(b'.');
-        let first = self.ident()?;
-        if !dot && self.eat_punct(b'.') {
-            return Some(ObjectName { database: Some(self.folded(first)), name: self.ident()? });
-        }
-        Some(ObjectName { database: None, name: first })
-    }
-
-    /// A column, which may come after its table: `a`, `t.a`, `db.t.a`, `.a`.
-    pub(super) fn field(&mut self) -> Option<Ident> {
-        self.eat_punct(b'.');
-        let mut name = self.ident()?;
-        while self.eat_punct(b'.') {
-            name = self.ident()?;
-        }
-        Some(name)
-    }
-
     /// `a, b, c`
-    pub(super) fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    pub(crate) fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.eat_punct(b',') {
             items.push(item(self)?);
@@ -214,7 +222,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// `(a, b, c)`
-    pub(super) fn list_in_parens<T>(&mut self, item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    pub(crate) fn list_in_parens<T>(&mut self, item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         self.expect_punct(b'(')?;
         let items = self.list(item)?;
         self.expect_punct(b')')?;
@@ -222,7 +230,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// A string; neighbouring strings are one.
-    pub(super) fn string(&mut self) -> Option<String> {
+    pub(crate) fn string(&mut self) -> Option<String> {
         let mut value: Option<String> = None;
         while let Some(token) = self.peek(0).filter(|token| token.kind == TokenKind::String) {
             self.at += 1;
@@ -231,22 +239,8 @@ impl<'a> Cursor<'a> {
         value
     }
 
-    /// An identifier or a string.
-    pub(super) fn name_or_string(&mut self) -> Option<String> {
-        match self.peek(0)?.kind {
-            TokenKind::String => self.string(),
-            _ => self.ident().map(|ident| ident.value),
-        }
-    }
-
-    /// The same after an `=`, which may be left out.
-    pub(super) fn assigned_name(&mut self) -> Option<String> {
-        self.eat_equal();
-        self.name_or_string()
-    }
-
     /// An unsigned whole number, also in hexadecimal.
-    pub(super) fn number(&mut self) -> Option<u64> {
+    pub(crate) fn number(&mut self) -> Option<u64> {
         let token = self.peek(0).filter(|token| token.kind == TokenKind::Number)?;
         let text = token.text(self.text);
         let number = match text.strip_prefix("0x") {
@@ -257,13 +251,13 @@ impl<'a> Cursor<'a> {
         number
     }
 
-    pub(super) fn number32(&mut self) -> Option<u32> {
+    pub(crate) fn number32(&mut self) -> Option<u32> {
         u32::try_from(self.number()?).ok()
     }
 
     /// Reads from `(` to the `)` that closes it, and says what stands between. Does not recurse: parentheses may be
     /// nested as deeply as the text is long.
-    pub(super) fn parens(&mut self) -> Option<Inside> {
+    pub(crate) fn parens(&mut self) -> Option<Inside> {
         self.expect_punct(b'(')?;
         let first = self.at;
         let mut depth = 1_usize;
@@ -285,12 +279,12 @@ impl<'a> Cursor<'a> {
     }
 
     /// The tokens that [`Cursor::parens`] passed over, without the parentheses.
-    pub(super) fn inside(&self, inside: &Inside) -> &'a [Token] {
+    pub(crate) fn inside(&self, inside: &Inside) -> &'a [Token] {
         &self.tokens[inside.first..inside.last]
     }
 
     /// Reads on to a comma, or to a closing parenthesis that was opened before, or to the end.
-    pub(super) fn skip_clause(&mut self) {
+    pub(crate) fn skip_clause(&mut self) {
         let mut depth = 0_usize;
         while let Some(token) = self.peek(0) {
             match token.kind {
@@ -305,44 +299,27 @@ impl<'a> Cursor<'a> {
     }
 
     /// Whether a clause ends here.
-    pub(super) fn at_clause_end(&self) -> bool {
+    pub(crate) fn at_clause_end(&self) -> bool {
         self.peek(0).is_none_or(|token| matches!(token.kind, TokenKind::Punct(b',' | b')')))
     }
 
     /// Reads everything that is left.
-    pub(super) fn skip_all(&mut self) {
+    pub(crate) fn skip_all(&mut self) {
         self.at = self.tokens.len();
     }
 
     /// Reads everything that is left, and says where it stands.
-    pub(super) fn rest(&mut self) -> Span {
+    pub(crate) fn rest(&mut self) -> Span {
         let mark = self.mark();
         self.skip_all();
         self.span_from(mark)
-    }
-
-    /// WAIT n, NOWAIT.
-    pub(super) fn lock_wait(&mut self) -> Option<LockWait> {
-        if self.eat("NOWAIT") {
-            return Some(LockWait::NoWait);
-        }
-        let mark = self.mark();
-        if self.eat("WAIT")
-            && let Some(token) = self.bump().filter(|token| token.kind == TokenKind::Number)
-        {
-            // A fraction is allowed, and cut.
-            let whole = token.text(self.text).split('.').next().unwrap_or_default();
-            return Some(LockWait::Seconds(whole.parse().unwrap_or(u64::MAX)));
-        }
-        self.reset(mark);
-        None
     }
 }
 
 /// What stands between two parentheses.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Inside {
-    pub(super) span: Span,
+pub(crate) struct Inside {
+    pub(crate) span: Span,
     first: usize,
     last: usize,
 }
