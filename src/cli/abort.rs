@@ -3,7 +3,6 @@
 use super::Global;
 use super::resume::{EndArgs, NOTHING_OPEN, end};
 use super::run_view::RunView;
-use crate::cluster::Connector;
 use crate::engine::{self, Way};
 use crate::failure::{ExitCode, Failure};
 
@@ -29,10 +28,10 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 async fn forget(args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {
-    let mut view = RunView::new(args.format, global.quiet);
+    let mut view = RunView::new(args.format, global);
     let work = async {
         let settings = global.settings_to_change("schema abort", "schema status", &args.connection)?;
-        let connector = Connector::open(&settings).await?;
+        let connector = global.connect(&settings).await?;
         engine::forget(&args.gone(), &connector, &settings).await
     };
     match view.pass_on(work.await)? {

@@ -55,8 +55,8 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start()?;
-    let mut view = RunView::new(args.format, global.quiet);
+    let metrics = args.metrics.start(global)?;
+    let mut view = RunView::new(args.format, global);
     let ended = prepare_and_run(&args, global, &mut view).await;
     let ended = view.pass_on(ended).and_then(|ending| match ending {
         Some(ending) => Ok(view.finish(&ending)),
@@ -73,7 +73,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         false => global.settings_to_change("schema apply", "schema plan", &args.connection)?,
     };
     if !args.dry_run {
-        engine::announce("apply", &settings);
+        global.recorder.announce("apply", &settings);
     }
     args.request.keep.adjust(&mut settings.policy);
     // A file that cannot be read is reported before anybody is asked for a password.
@@ -81,7 +81,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
         None => PlanSource::Planned(args.request.request(true)?),
     };
-    let connector = Connector::open(&settings).await?;
+    let connector = global.connect(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let planned = match wanted {
         PlanSource::Saved(saved) => {
@@ -114,7 +114,7 @@ pub(super) async fn run_planned(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
-    engine::Recorder::shared().checked(&planned.findings);
+    global.recorder.checked(&planned.findings);
     let mut plan = planned.plan;
     if options.format == RunFormat::Ndjson {
         engine::report_checks(&planned.findings, view);

@@ -78,7 +78,7 @@ impl From<Login> for ConnectionArgs {
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let Command::Check(check) = args.command;
     let settings = global.settings_to_change("schema balancer check", "schema status", &check.login.clone().into())?;
-    let mut view = RunView::new(RunFormat::Human, global.quiet);
+    let mut view = RunView::new(RunFormat::Human, global);
     let agree = |node: &str, cluster: &str| {
         let page = format!("Node {node} is taken out of service for some seconds, and put back.");
         check.consent.get_for(&page, cluster, "Do this")

@@ -83,19 +83,19 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 /// Shows on stderr how far the demo is.
 struct Progress {
     started: Instant,
-    quiet: bool,
+    global: Global,
 }
 
 impl Progress {
     fn note(&self, text: &str) {
-        if !self.quiet {
+        if !self.global.quiet {
             super::output::note(&format!("{:6.1} s  {text}", self.started.elapsed().as_secs_f64()));
         }
     }
 }
 
 async fn demo(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
-    let progress = Progress { started: Instant::now(), quiet: global.quiet };
+    let progress = Progress { started: Instant::now(), global: global.clone() };
     let options = Options { buffer_pool_mb: 256, ..Options::default() };
     // A name of its own, so that several demos can run at once.
     let name = format!("demo-{}", std::process::id());
@@ -164,7 +164,7 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
     tokio::time::sleep(Duration::from_secs(1)).await;
     let ((), idle) = stretch(&workload, tokio::time::sleep(IDLE)).await;
     progress.note("applying fixtures/demo.sql");
-    let (plan, laps) = apply(sandbox, &workload, progress.quiet).await?;
+    let (plan, laps) = apply(sandbox, &workload, &progress.global).await?;
     tokio::time::sleep(AROUND).await;
     progress.note(&format!("the same rebuild in plain TOI: {REBUILD}"));
     let (outcome, plain) = stretch(&workload, first.execute_in(DATABASE, REBUILD)).await;
@@ -262,9 +262,9 @@ async fn stretch<T>(workload: &Workload, work: impl Future<Output = T>) -> (T, W
 }
 
 /// Plans and applies the file with the same code as `schema apply`.
-async fn apply(sandbox: &Sandbox, workload: &Workload, quiet: bool) -> Result<(Plan, Vec<Lap>), Failure> {
+async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Result<(Plan, Vec<Lap>), Failure> {
     let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default())?;
-    let connector = Connector::open(&settings).await?;
+    let connector = global.connect(&settings).await?;
     let request = Request::new(vec![Text::new("fixtures/demo.sql", FILE)], Some(DATABASE.into()));
     let planned = planner::plan(&connector, &settings, &request).await?;
     if let Some(failure) = planner::failure(&planned.findings) {
@@ -273,7 +273,7 @@ async fn apply(sandbox: &Sandbox, workload: &Workload, quiet: bool) -> Result<(P
     let plan = planned.plan;
     super::apply::refuse_what_is_refused(&plan)?;
     let mut signals = engine::Signals::listen()?;
-    let mut track = Track::new(|| workload.now(), RunView::new(RunFormat::Human, quiet));
+    let mut track = Track::new(|| workload.now(), RunView::new(RunFormat::Human, global));
     let ending = engine::apply(plan.clone(), &connector, &settings, &mut track, &mut signals).await?;
     let laps = track.laps(&plan);
     track.into_view().clear();

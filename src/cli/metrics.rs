@@ -5,8 +5,8 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::output;
-use crate::engine::{Recorder, now};
+use super::{Global, output};
+use crate::engine::now;
 use crate::failure::{ExitCode, Failure};
 use crate::report::metrics::text;
 
@@ -29,13 +29,13 @@ impl MetricsArg {
     ///
     /// # Errors
     /// When it cannot be written, or nobody would read it (exit 2).
-    pub(super) fn start(&self) -> Result<Metrics, Failure> {
+    pub(super) fn start(&self, global: &Global) -> Result<Metrics, Failure> {
         let Some(file) = self.metrics.clone() else { return Ok(Metrics(None)) };
         if file.extension().is_none_or(|ending| ending != "prom") {
             let text = format!("--metrics {}: node_exporter reads only files that end in .prom.", file.display());
             return Err(Failure::usage(text));
         }
-        let recorder = Recorder::shared();
+        let recorder = global.recorder.clone();
         output::save(&file, text(&recorder.board(), now(), None).as_bytes(), output::Readers::All)?;
         let (end, ended) = channel();
         let writer = thread::spawn(move || {

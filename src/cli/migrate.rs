@@ -19,7 +19,7 @@ use crate::config::{ConnectionArgs, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Request};
 use crate::engine::migrate::{Migration, Terms, choose_node, unreplicated_names};
 use crate::engine::planner::find_writer;
-use crate::engine::{Signals, announce, may_begin};
+use crate::engine::{Signals, may_begin};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
 
@@ -64,7 +64,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start()?;
+    let metrics = args.metrics.start(global)?;
     let ended = super::block_on(migrate(args, global));
     let code = ended.as_ref().map_or_else(|failure| failure.code.number().into(), |code| *code);
     metrics.end(u8::try_from(code).unwrap_or(u8::MAX));
@@ -75,10 +75,10 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     let mut settings = global.settings_to_change("schema migrate", "schema plan", &args.connection)?;
-    announce("migrate", &settings);
+    global.recorder.announce("migrate", &settings);
     args.keep.adjust(&mut settings.policy);
-    let connector = Connector::open(&settings).await?;
-    let mut view = RunView::new(RunFormat::Human, global.quiet);
+    let connector = global.connect(&settings).await?;
+    let mut view = RunView::new(RunFormat::Human, global);
     let mut signals = Signals::listen()?;
     let mut accepted = args.accept.clone();
     if args.consent.yes {

@@ -49,7 +49,7 @@ use clap::{Args, FromArgMatches, Parser, Subcommand};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
-use crate::engine::not_begun;
+use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
 
@@ -78,6 +78,9 @@ pub struct Global {
     /// Say nothing on stderr but errors.
     #[arg(short, long, global = true, conflicts_with = "verbose")]
     pub quiet: bool,
+    /// How the run of this command stands: for its picture, its metrics and the site's notification.
+    #[arg(skip)]
+    recorder: Recorder,
 }
 
 impl Global {
@@ -137,12 +140,13 @@ pub fn main() -> std::process::ExitCode {
     // As if it were not set: an empty SCHEMA_CONFIG is how a shell takes a variable back for one command.
     cli.global.config = cli.global.config.filter(|path| !path.as_os_str().is_empty());
     start_logging(&cli.global);
+    let recorder = cli.global.recorder.clone();
     match dispatch(cli) {
         Ok(code) => code.into(),
         Err(failure) => {
             // At a terminal somebody reads it.
             if !std::io::stderr().is_terminal() {
-                not_begun(&failure);
+                recorder.not_begun(&failure);
             }
             output::note(&output::for_terminal(&std::io::stderr(), &format!("schema: {failure}"), 4));
             failure.code.into()

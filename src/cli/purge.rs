@@ -54,7 +54,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     super::block_on(async {
-        let mut view = RunView::new(args.format, global.quiet);
+        let mut view = RunView::new(args.format, global);
         let ended = purge(&args, global, &mut view).await;
         match view.pass_on(ended)? {
             Purged::Ran(ending) => Ok(view.finish(&ending)),
@@ -74,7 +74,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         true => global.settings(&args.connection)?,
         false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
     };
-    let connector = Connector::open(&settings).await?;
+    let connector = global.connect(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     if args.leftovers {
         return purge_leftovers(args, &connector, &mut settings, global, view).await;

@@ -45,7 +45,7 @@ pub(super) struct Args {
 pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     super::block_on(async {
         let Some(name) = &args.name else { return list(&args, global).await };
-        let mut view = RunView::new(args.format, global.quiet);
+        let mut view = RunView::new(args.format, global);
         let ended = restore(&args, name, global, &mut view).await;
         let (ending, notes) = view.pass_on(ended)?;
         let Some(ending) = ending else { return view.finish_idle("Nothing was to be done.") };
@@ -76,7 +76,7 @@ async fn restore(
     view: &mut RunView,
 ) -> Result<(Option<Ending>, Vec<String>), Failure> {
     let mut settings = global.settings_to_change("schema restore", "schema restore", &args.connection)?;
-    let connector = Connector::open(&settings).await?;
+    let connector = global.connect(&settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let all = kept(&connector).await.map_err(unseen)?;
     let one = named(name, &all)?;

@@ -4,7 +4,6 @@ use super::Global;
 use super::consent::{Consent, Question};
 use super::metrics::MetricsArg;
 use super::run_view::{RunFormat, RunView};
-use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
 use crate::engine::{self, Signals, Way};
 use crate::failure::{ExitCode, Failure};
@@ -70,8 +69,8 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 /// Ends the open run, one way or the other.
 pub(super) fn end(way: Way, args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start()?;
-    let mut view = RunView::new(args.format, global.quiet);
+    let metrics = args.metrics.start(global)?;
+    let mut view = RunView::new(args.format, global);
     let ended = super::block_on(take_over(way, args, global, &mut view));
     metrics.finish(view.pass_on(ended).and_then(|ending| match ending {
         Some(ending) => Ok(view.finish(&ending)),
@@ -84,8 +83,8 @@ async fn take_over(way: Way, args: &EndArgs, global: &Global, view: &mut RunView
     let (consent, gone) = (args.consent, &args.gone());
     let command = if way == Way::Back { "schema abort" } else { "schema resume" };
     let settings = global.settings_to_change(command, "schema status", &args.connection)?;
-    engine::announce(if way == Way::Back { "abort" } else { "resume" }, &settings);
-    let connector = Connector::open(&settings).await?;
+    global.recorder.announce(if way == Way::Back { "abort" } else { "resume" }, &settings);
+    let connector = global.connect(&settings).await?;
     let mut agreed = None;
     if !consent.yes {
         let Some(left) = engine::remaining(way, gone, &connector, &settings).await? else { return Ok(None) };

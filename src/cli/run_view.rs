@@ -1,8 +1,8 @@
 //! Where the events of a run go: a picture or lines for people on stderr, or NDJSON on stdout.
 
 use super::live::Live;
-use super::output;
-use crate::engine::{self, Recorder, now};
+use super::{Global, output};
+use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::report::Style;
@@ -27,6 +27,7 @@ pub(super) enum RunFormat {
 
 /// Prints a run's events.
 pub(super) struct RunView {
+    recorder: Recorder,
     format: RunFormat,
     quiet: bool,
     style: Style,
@@ -43,12 +44,13 @@ pub(super) struct RunView {
 
 impl RunView {
     /// Begins to draw the run, where stderr is a terminal.
-    pub(super) fn new(format: RunFormat, quiet: bool) -> Self {
-        let recorder = Recorder::shared();
+    pub(super) fn new(format: RunFormat, global: &Global) -> Self {
+        let (recorder, quiet) = (global.recorder.clone(), global.quiet);
         let draws = format == RunFormat::Human && !quiet;
         let live = if draws { Live::start(move || (recorder.board(), now())) } else { None };
         let style = super::screen::of_stderr();
-        Self { format, quiet, style, live, kept: Vec::new(), waited: String::new(), printed: 0.0, seconds: None }
+        let (kept, waited, printed, seconds) = Default::default();
+        Self { recorder: global.recorder.clone(), format, quiet, style, live, kept, waited, printed, seconds }
     }
 
     /// The picture goes; what matters of it stays.
@@ -105,6 +107,12 @@ impl RunView {
             (_, Err(failure)) => engine::upgrade::report_end(failure.code, &failure.message, &mut self),
         }
         ended.map(|_| ExitCode::Done)
+    }
+}
+
+impl Listener for RunView {
+    fn recorder(&self) -> Recorder {
+        self.recorder.clone()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Every command gets its settings here, and says by that whether it changes something.
 
 use super::Global;
+use crate::cluster::Connector;
 use crate::config::{ConfigError, ConnectionArgs, Settings};
 use crate::failure::Failure;
 use crate::plan::accounts::{AccountKind, Servers};
@@ -12,6 +13,11 @@ impl Global {
         let mut settings = Settings::load(self.config.as_deref(), connection)?;
         settings.read_only = self.read_only;
         Ok(settings)
+    }
+
+    /// Finds the nodes. What the command waits for there shows in its picture.
+    pub(super) async fn connect(&self, settings: &Settings) -> Result<Connector, Failure> {
+        Ok(Connector::open(settings).await?.showing(self.recorder.clone()))
     }
 
     /// The settings of a command that changes something. `what` it does stands before "changes".

@@ -10,10 +10,9 @@ use super::metrics::MetricsArg;
 use super::output::{self, Format, print, print_json};
 use super::resume::Gone;
 use super::run_view::{RunFormat, RunView};
-use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
+use crate::engine::open_run;
 use crate::engine::upgrade::{Options, Upgrader, status};
-use crate::engine::{announce, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::Verdict;
 use crate::upgrade::{UpgradePlan, VerdictWord, human};
@@ -128,7 +127,7 @@ pub(super) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
-    let mut upgrader = Upgrader::open(&settings).await?;
+    let mut upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
     if args.format == Format::Human {
         output::note_open(&upgrader.open_run().await);
     }
@@ -155,17 +154,17 @@ struct PlanJson<'a> {
 
 /// Begins an upgrade to a destination, or resumes the open one.
 async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start()?;
-    let mut view = RunView::new(args.format, global.quiet);
+    let metrics = args.metrics.start(global)?;
+    let mut view = RunView::new(args.format, global);
     let ended = async {
         let (command, instead) = match destination {
             Some(_) => ("schema upgrade run", "schema upgrade plan"),
             None => ("schema upgrade resume", "schema upgrade status"),
         };
         let settings = global.settings_to_change(command, instead, &args.connection)?;
-        announce("upgrade", &settings);
+        global.recorder.announce("upgrade", &settings);
         let options = args.options()?;
-        let upgrader = Upgrader::open(&settings).await?;
+        let upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
         match destination {
             Some(destination) => {
                 let agree =
@@ -184,7 +183,7 @@ async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Globa
 
 async fn show_status(args: Status, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
-    let connector = Connector::open(&settings).await?;
+    let connector = global.connect(&settings).await?;
     if args.format == Format::Human {
         output::note_open(&open_run(&connector, &settings).await);
     }

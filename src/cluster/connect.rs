@@ -1,11 +1,15 @@
 //! From settings to a session with a node.
 
+use std::fmt::Debug;
+use std::sync::Arc;
+
 use futures_util::future::join_all;
 
 use super::login::{Credentials, Login};
 use super::privileges::quoted_account;
 use super::{ClusterError, Session};
 use crate::config::{Node, Settings, Timeouts};
+use crate::server_error;
 
 /// Every session: names and texts are UTF-8, looking at a node never waits for the others, every statement is a transaction
 /// of its own and gives all its rows, and the server ends neither a statement for its length nor a session that waits.
@@ -15,6 +19,11 @@ const PREPARE: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET 
     max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, \
     idle_write_transaction_timeout = 0";
 
+/// Shows a person what a command is waiting for.
+pub(crate) trait Progress: Debug + Send + Sync {
+    fn waits_for(&self, text: String);
+}
+
 /// The nodes of the cluster, and how to log in.
 #[derive(Clone, Debug)]
 pub struct Connector {
@@ -23,6 +32,7 @@ pub struct Connector {
     timeouts: Timeouts,
     /// The servers refuse whatever would write, in every session.
     read_only: bool,
+    progress: Option<Arc<dyn Progress>>,
 }
 
 impl Connector {
@@ -36,7 +46,19 @@ impl Connector {
         let (user, origin) = (login.user.clone(), login.origin.clone());
         let credentials = Credentials { user, password, origin, tls: settings.tls.clone() };
         let (nodes, timeouts) = (settings.nodes.clone(), settings.timeouts);
-        Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only })
+        Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only, progress: None })
+    }
+
+    /// The same, where somebody watches.
+    pub(crate) fn showing(self, progress: impl Progress + 'static) -> Self {
+        Self { progress: Some(Arc::new(progress)), ..self }
+    }
+
+    /// Says what the command waits for on the cluster, where somebody watches.
+    pub(crate) fn waits_for(&self, text: impl Into<String>) {
+        if let Some(progress) = &self.progress {
+            progress.waits_for(text.into());
+        }
     }
 
     /// Whether nothing may be written.
@@ -76,7 +98,7 @@ impl Connector {
         let prepared = session.query_all_within(PREPARE, self.timeouts.connect).await;
         let sets = match prepared {
             Ok(sets) => sets,
-            Err(error) if error.code() == Some(1193) => {
+            Err(error) if error.code() == Some(server_error::UNKNOWN_SYSTEM_VARIABLE) => {
                 let said = session.query("SELECT VERSION(), @@version_comment").await?;
                 return Err(refuse(node, &said)?);
             }
@@ -176,14 +198,12 @@ impl Connector {
     }
 
     async fn kill(&self, node: &Node, sql: &str) -> Result<(), ClusterError> {
-        /// ER_NO_SUCH_THREAD.
-        const NO_SUCH_THREAD: u16 = 1094;
         let mut session = self.session(node).await?;
         let killed = session.execute(sql, Some(self.timeouts.query)).await;
         session.close().await;
         match killed {
             Ok(_) => Ok(()),
-            Err(error) if error.code() == Some(NO_SUCH_THREAD) => Ok(()),
+            Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => Ok(()),
             Err(error) => Err(error),
         }
     }

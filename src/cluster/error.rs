@@ -4,9 +4,7 @@ use std::fmt;
 
 use super::privileges::missing_grant;
 use crate::failure::{ExitCode, Failure, sentence};
-
-/// ER_LOCK_DEADLOCK: certification let another transaction win, or a statement in TOI ended it.
-pub(super) const DEADLOCK: u16 = 1213;
+use crate::server_error;
 
 /// Why there is no session with a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,34 +113,33 @@ impl ClusterError {
 
     /// Whether the server ended a query because its time was over (ER_STATEMENT_TIMEOUT).
     pub(crate) fn is_too_late(&self) -> bool {
-        self.code() == Some(1969)
+        self.code() == Some(server_error::STATEMENT_TIMEOUT)
     }
 
     /// Whether the node takes no statements now, because it has lost the cluster: it did nothing (ER_UNKNOWN_COM_ERROR).
     pub(crate) fn is_not_ready(&self) -> bool {
-        self.code() == Some(1047)
+        self.code() == Some(server_error::UNKNOWN_COM_ERROR)
     }
 
     /// Whether a query names a column or a table that is not there (ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE).
     pub(crate) fn names_nothing(&self) -> bool {
-        matches!(self.code(), Some(1054 | 1146))
+        matches!(self.code(), Some(server_error::BAD_FIELD_ERROR | server_error::NO_SUCH_TABLE))
     }
 
     /// No such database, or no such table.
     pub(super) fn is_missing_table(&self) -> bool {
-        matches!(self.code(), Some(1049 | 1146))
+        matches!(self.code(), Some(server_error::BAD_DB_ERROR | server_error::NO_SUCH_TABLE))
     }
 
     /// The node has `read_only`, and the account may not write there.
     pub(crate) fn is_read_only(&self) -> bool {
-        /// ER_OPTION_PREVENTS_STATEMENT.
-        const PREVENTED: u16 = 1290;
-        self.code() == Some(PREVENTED) && self.server_message().is_some_and(|message| message.contains("read-only"))
+        self.code() == Some(server_error::OPTION_PREVENTS_STATEMENT)
+            && self.server_message().is_some_and(|message| message.contains("read-only"))
     }
 
-    /// Whether a privilege is missing (1044, 1142, 1143, 1227, 1370, 1410).
+    /// Whether a privilege is missing.
     pub(crate) fn is_denied(&self) -> bool {
-        matches!(self.code(), Some(1044 | 1142 | 1143 | 1227 | 1370 | 1410))
+        self.code().is_some_and(|code| server_error::PRIVILEGE_MISSING.contains(&code))
             || matches!(self, Self::Connect { reason: ConnectReason::Denied, .. })
     }
 

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 pub(crate) use inner::WITHIN;
 
-use super::error::DEADLOCK;
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
 use crate::run::{RunKind, RunState};
+use crate::server_error;
 
 /// How often a write that lost against another transaction is tried again.
 const RETRIES: u32 = 8;
@@ -135,6 +135,11 @@ impl Journal {
         Self { causal: false, ..Self::new(connector, database) }
     }
 
+    /// The cluster that it is in.
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
     /// The quoted name of its database.
     pub fn database(&self) -> &str {
         &self.database
@@ -240,7 +245,7 @@ impl Journal {
                     match error.code() {
                         _ if tries == 0 => return Err(error),
                         // The tables are just being made by somebody else.
-                        Some(DEADLOCK) => {}
+                        Some(server_error::LOCK_DEADLOCK) => {}
                         _ if error.is_not_ready() => self.try_another_node(),
                         _ => return Err(error),
                     }
@@ -607,7 +612,7 @@ impl Journal {
 
 /// Certification let another transaction win, or the server broke off a wait for a lock.
 fn is_conflict(error: &ClusterError) -> bool {
-    matches!(error.code(), Some(1205 | DEADLOCK))
+    matches!(error.code(), Some(server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK))
 }
 
 /// The statements that make the journal's tables. Whoever finds the lease's row finds all of them.

@@ -9,6 +9,7 @@ use secrecy::{ExposeSecret, SecretString};
 use super::error::bare_message;
 use super::{ClusterError, ConnectReason};
 use crate::config::{Address, Node, Timeouts, Tls, TlsMode};
+use crate::server_error;
 use crate::wire::{self, Encryption};
 
 /// The largest packet that is accepted: what the protocol allows. The server's own limit is the one that counts.
@@ -104,17 +105,20 @@ fn connect_error(node: &Node, error: Error, origin: &str) -> ClusterError {
     let (reason, message) = match error {
         Error::Server(error) => {
             let reason = match error.code {
-                1044 | 1045 | 1130 | 1251 | 1275 | 1524 | 1698 | 1820 | 1862 | 4151 => ConnectReason::Denied,
-                1040 | 1129 | 1203 | 1226 => ConnectReason::TooMany,
-                1047 | 1053 => ConnectReason::NotReady,
+                code if server_error::LOGIN_DENIED.contains(&code) => ConnectReason::Denied,
+                code if server_error::TOO_MANY_CONNECTIONS.contains(&code) => ConnectReason::TooMany,
+                server_error::UNKNOWN_COM_ERROR | server_error::SERVER_SHUTDOWN => ConnectReason::NotReady,
                 _ => ConnectReason::Other,
             };
-            let message = match (error.code, error.message) {
-(1040, _) => "all its connections are taken: max_connections is reached (error 1040)".to_owned(),
-(code, message) if reason == ConnectReason::Denied && !origin.is_empty() => format!("{message} (error {code}); {origin}"),
-(code, message) => format!("{message} (error {code})"),
-};
-(reason, message)
+            let (code, message) = (error.code, error.message);
+            let message = match reason {
+                _ if code == server_error::CON_COUNT_ERROR => {
+                    format!("all its connections are taken: max_connections is reached (error {code})")
+                }
+                ConnectReason::Denied if !origin.is_empty() => format!("{message} (error {code}); {origin}"),
+                _ => format!("{message} (error {code})"),
+            };
+            (reason, message)
         }
         Error::Driver(DriverError::CleartextPluginDisabled) => (
             ConnectReason::Tls,

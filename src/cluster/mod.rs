@@ -25,6 +25,7 @@ mod writers;
 pub(crate) use agreement::agreement;
 pub use agreement::{Agreement, catch_up};
 pub use connect::Connector;
+pub(crate) use connect::Progress;
 pub(crate) use discover::with_own_names;
 pub use error::{ClusterError, ConnectReason};
 pub use programs::{Programs, programs};

@@ -1,6 +1,7 @@
 //! From a server's "access denied" to the GRANT that would have let it through.
 
 use super::quote_name;
+use crate::server_error;
 
 /// The GRANT that the server's words ask for; `None` when it is no matter of privileges, or its words are of another
 /// language. `account` is `'user'@'host'`, as CURRENT_USER() and GRANT have it.
@@ -11,9 +12,11 @@ pub(super) fn missing_grant(code: u16, message: &str, account: &str) -> Option<S
     };
     let (what, on) = match code {
         // Access denied; you need (at least one of) the SUPER, BINLOG ADMIN privilege(s) for this operation
-        1227 => (between(" the ", " privilege(s)")?.split(',').next_back()?.trim().to_owned(), "*.*".to_owned()),
+        server_error::SPECIFIC_ACCESS_DENIED_ERROR => {
+            (between(" the ", " privilege(s)")?.split(',').next_back()?.trim().to_owned(), "*.*".to_owned())
+        }
         // SELECT command denied to user 'u'@'h' for table `db`.`t`; 1143 is the same for a column
-        1142 | 1143 => {
+        server_error::TABLEACCESS_DENIED_ERROR | server_error::COLUMNACCESS_DENIED_ERROR => {
             // SHOW is no privilege; SHOW CREATE TABLE takes any on the table.
             let what = match message.split(" command denied").next()? {
                 "SHOW" => "SELECT".to_owned(),
@@ -29,12 +32,12 @@ pub(super) fn missing_grant(code: u16, message: &str, account: &str) -> Option<S
             (what, table)
         }
         // Access denied for user 'u'@'h' to database 'db': which privilege was wanted, the server does not say.
-        1044 => (
+        server_error::DBACCESS_DENIED_ERROR => (
             "CREATE, ALTER, DROP, INDEX, SELECT, INSERT, UPDATE".to_owned(),
             format!("{}.*", quote_name(between("to database '", "'")?)),
         ),
         // execute command denied to user 'u'@'h' for routine 'db.p'
-        1370 => {
+        server_error::PROCACCESS_DENIED_ERROR => {
             let (database, _) = between("for routine '", "'")?.split_once('.')?;
             (message.split(" command denied").next()?.to_uppercase(), format!("{}.*", quote_name(database)))
         }

@@ -7,9 +7,10 @@ use std::time::Duration;
 use mysql_async::prelude::{Protocol, Queryable};
 use mysql_async::{Conn, Params, QueryResult};
 
-use super::error::{DEADLOCK, server_error};
+use super::error::server_error;
 use super::login::Login;
 use super::{ClusterError, Rows};
+use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
 
 /// What a statement without rows did.
@@ -196,7 +197,9 @@ impl Session {
                     Some(values) => sets_of(conn.exec_iter(sql, values.clone()).await, &node).await,
                 };
                 match sets {
-                    Err(mysql_async::Error::Server(error)) if error.code == DEADLOCK && retries > 0 => {
+                    Err(mysql_async::Error::Server(error))
+                        if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
+                    {
                         retries -= 1;
                         tokio::time::sleep(Duration::from_millis(20)).await;
                     }

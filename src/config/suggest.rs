@@ -5,26 +5,10 @@ pub(super) fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>)
     let typed = typed.to_lowercase().replace('-', "_");
     known
         .into_iter()
-        .map(|name| (distance(&typed, name), name))
+        .map(|name| (strsim::levenshtein(&typed, name), name))
         .min()
         .filter(|(distance, name)| *distance <= 1 + name.len() / 4)
         .map(|(_, name)| name)
-}
-
-/// Insertions, deletions and replacements between two words.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut corner = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replace = corner + usize::from(x != *y);
-            corner = row[j + 1];
-            row[j + 1] = replace.min(corner + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

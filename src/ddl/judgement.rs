@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::reason_code;
 use crate::sql::Span;
 
 /// What the server does when it is left to itself, cheapest first.
@@ -134,11 +135,11 @@ pub struct Refusal {
 impl Refusal {
     /// It does not fit the tables as they are.
     pub fn fit(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self { code: "does-not-fit", text: text.into(), span: span.into(), foreign: None }
+        Self { code: reason_code::DOES_NOT_FIT, text: text.into(), span: span.into(), foreign: None }
     }
 
     /// The server cannot read it.
     pub fn syntax(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self { code: "syntax", ..Self::fit(span, text) }
+        Self { code: reason_code::SYNTAX, ..Self::fit(span, text) }
     }
 }

@@ -14,6 +14,7 @@ use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
 use crate::plan::{ONE_TRANSACTION, OWN_SESSION, is_unreplicated, locked_tables};
 use crate::queries::{Name, SessionUse, with_row_count};
+use crate::server_error;
 use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
 
@@ -77,7 +78,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         Ok(node) => node,
         Err(why) => {
             let text = format!("Node {} ({}) cannot be reached: {why}.", shared.node.name, shared.node.address);
-            return wire.send(&error(0, 2003, "HY000", &text)).await;
+            return wire.send(&error(0, server_error::CONNECTION_FAILED, "HY000", &text)).await;
         }
     };
     let Login::Accepted(greeting, agreed) = log_in(&mut wire, &mut node, &shared.encryption).await? else {
@@ -88,7 +89,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     // Nothing that the client cannot have asked itself.
     let mode = lane.values("SELECT @@sql_mode").await?.into_iter().flatten().flatten().next().unwrap_or_default();
     let Ok(version) = version.parse() else {
-        return wire.send(&error(1, 1043, "08S01", "The node is not a MariaDB server.")).await;
+        return wire.send(&error(1, server_error::HANDSHAKE_ERROR, "08S01", "The node is not a MariaDB server.")).await;
     };
     let initial = Dialect::new(version).with_sql_mode(&mode);
     let mut client = Client {
@@ -180,9 +181,9 @@ impl Client {
                 one if command::ONE_PACKET.contains(&one) => self.pass(&message, Kind::One).await?,
                 one if command::REPLICATION.contains(&one) => {
                     let text = "This endpoint does not send binary logs. Connect the replica to a node.";
-                    self.wire.send(&error(1, 1235, "42000", text)).await?;
+                    self.wire.send(&error(1, server_error::NOT_SUPPORTED_YET, "42000", text)).await?;
                 }
-                _ => self.wire.send(&error(1, 1047, "08S01", "Unknown command")).await?,
+                _ => self.wire.send(&error(1, server_error::UNKNOWN_COM_ERROR, "08S01", "Unknown command")).await?,
             }
         }
     }
@@ -211,7 +212,10 @@ impl Client {
         let bytes = &message.payload[1..];
         let text = readable(bytes);
         if sql::is_for_one_node(&text) {
-            return self.wire.send(&error(message.next_number(), 1149, "42000", FOR_ONE_NODE)).await;
+            return self
+                .wire
+                .send(&error(message.next_number(), server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE))
+                .await;
         }
         let several = self.lane.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
@@ -245,7 +249,10 @@ impl Client {
             return self.after().await;
         }
         if parts.iter().any(|(part, _)| asks_for_file(part.text)) {
-            return self.wire.send(&error(message.next_number(), 1235, "42000", FILE_BESIDE)).await;
+            return self
+                .wire
+                .send(&error(message.next_number(), server_error::NOT_SUPPORTED_YET, "42000", FILE_BESIDE))
+                .await;
         }
         let count = parts.len();
         let mut number = message.next_number();
@@ -348,8 +355,6 @@ impl Client {
 
     /// The refusal of a row change whose rows the other nodes would not get.
     async fn stays_on_one_node(&mut self, text: &str, asked: &Asked) -> io::Result<Option<Reply>> {
-        /// ER_NOT_SUPPORTED_YET.
-        const NOT_SUPPORTED: u16 = 1235;
         for (database, table) in self.suspects(text, asked) {
             let home = database.as_deref().map_or_else(|| "DATABASE()".to_owned(), hex_text);
             let engine = format!(
@@ -364,7 +369,7 @@ impl Client {
                      ALTER TABLE {} ENGINE=InnoDB",
                     quote_name(&table)
                 );
-                return Ok(Some(Reply::refusal(NOT_SUPPORTED, "42000", &text)));
+                return Ok(Some(Reply::refusal(server_error::NOT_SUPPORTED_YET, "42000", &text)));
             }
         }
         Ok(None)
@@ -499,7 +504,9 @@ impl Client {
 
     /// Has a change planned and run, and waits for the answer.
     async fn change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
-        let closing = || Reply::refusal(1053, "08S01", "The endpoint is closing. Run the command again.");
+        let closing = || {
+            Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
+        };
         let (reply, mut answer) = oneshot::channel();
         if self.locks.is_some() {
             self.lane.lock().await.ask("UNLOCK TABLES").await?;
@@ -548,7 +555,7 @@ impl Client {
     async fn prepare(&mut self, message: &Message) -> io::Result<()> {
         if sql::is_for_one_node(&readable(&message.payload[1..])) {
             self.prepared.forget_last();
-            return self.wire.send(&error(1, 1149, "42000", FOR_ONE_NODE)).await;
+            return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE)).await;
         }
         let reply = self.lane.lock().await.command(&message.payload, Kind::Prepared).await?;
         if reply.error.is_none()
@@ -691,7 +698,7 @@ async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Response) -> io::
 
 fn not_exact() -> Reply {
     Reply::refusal(
-        1300,
+        server_error::INVALID_CHARACTER_STRING,
         "HY000",
         "This schema change contains bytes that are not UTF-8. Run SET NAMES utf8mb4 first, and send it in UTF-8.",
     )

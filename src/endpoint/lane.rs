@@ -3,6 +3,7 @@
 use std::io;
 
 use super::answer::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, Step, number};
+use crate::server_error;
 use crate::wire::{Agreed, HEAD, Wire, packets, read_head};
 
 /// How many bytes of a packet are looked at.
@@ -99,7 +100,7 @@ impl Lane {
     /// When the connection breaks.
     pub async fn read(&mut self, sql: &str) -> io::Result<Option<Reply>> {
         /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: it was read, and is not kept.
-        const NOT_KEPT: [u16; 2] = [1295, 1461];
+        const NOT_KEPT: [u16; 2] = [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
         let reply = self.command(&[&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared).await?;
         if let Some(error) = &reply.error {
             let is_read = NOT_KEPT.contains(&error.code);

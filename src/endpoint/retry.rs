@@ -7,9 +7,10 @@ use tokio::time::sleep;
 
 use super::answer::{AUTOCOMMIT, IN_TRANSACTION};
 use super::lane::{Lane, Reply};
+use crate::server_error;
 
 /// ER_LOCK_DEADLOCK, and ER_CHECKREAD of `innodb_snapshot_isolation`.
-const LOST_CONFLICT: [u16; 2] = [1213, 1020];
+const LOST_CONFLICT: [u16; 2] = [server_error::LOCK_DEADLOCK, server_error::CHECKREAD];
 /// How often it is tried.
 const TRIES: u32 = 20;
 

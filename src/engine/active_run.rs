@@ -5,7 +5,7 @@ use super::reporter::Reporter;
 use super::sampler::Sampler;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
-use crate::event::EventSink;
+use crate::engine::Listener;
 use crate::report::track::Leg;
 
 /// A run that holds the lease.
@@ -25,7 +25,7 @@ impl<'a> ActiveRun<'a> {
         connector: &Connector,
         mut fleet: Fleet,
         writer: JournalWriter,
-        sink: &'a mut dyn EventSink,
+        sink: &'a mut dyn Listener,
     ) -> Self {
         fleet.ask_before_repairs(writer.permit());
         let reporter = Reporter::new(writer.run(), sink);

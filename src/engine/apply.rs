@@ -14,7 +14,8 @@ use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
-use crate::event::{Event, EventSink};
+use crate::engine::Listener;
+use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{NO_BALANCER, Plan};
 use crate::report::track::legs;
@@ -64,7 +65,7 @@ pub async fn apply(
     plan: Plan,
     connector: &Connector,
     settings: &Settings,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
@@ -77,7 +78,7 @@ pub(super) async fn apply_for(
     settings: &Settings,
     request: ToolRequest,
     around: Option<&mut JournalWriter>,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     let fleet = balancers(&mut plan, connector, settings).await?;

@@ -7,9 +7,7 @@ use super::trial::unreplicated;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::plan::Plan;
 use crate::run::Direction;
-
-/// ER_WRONG_VALUE_FOR_VAR.
-const WRONG_VALUE: u16 = 1231;
+use crate::server_error;
 
 /// Reserves GTIDs for a pass, unless it has them. A run that turns round gets new ones: no log goes back.
 pub(super) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
@@ -55,7 +53,7 @@ pub(super) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), Cl
     if now.server_id != gtid.server_id {
         match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
             // `wsrep_gtid_mode` forbids it. The plan has said so.
-            Err(error) if error.code() == Some(WRONG_VALUE) => {}
+            Err(error) if error.code() == Some(server_error::WRONG_VALUE_FOR_VAR) => {}
             set => drop(set?),
         }
     }

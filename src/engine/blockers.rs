@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::plan::AfterDrainTimeout;
 use crate::plan::check::names;
 use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
 
 /// How often blockers are looked for.
 const LOOK: Duration = Duration::from_millis(100);
@@ -71,7 +72,9 @@ async fn look(session: &mut Session, objects: &Objects) -> Result<Look, ClusterE
     let rows = match locks {
         Ok(rows) => rows,
         // Unknown table: the plugin is not loaded.
-        Err(error) if matches!(error.code(), Some(1109 | 1146)) => return by_signs(session, objects, found).await,
+        Err(error) if matches!(error.code(), Some(server_error::UNKNOWN_TABLE | server_error::NO_SUCH_TABLE)) => {
+            return by_signs(session, objects, found).await;
+        }
         Err(error) => return Err(error),
     };
     for row in rows.iter() {

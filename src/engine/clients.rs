@@ -5,11 +5,7 @@ use std::time::Duration;
 
 use crate::balancer::{Client, Clients, Error, Pending, Trouble};
 use crate::cluster::{ClusterError, Session, only_reads, quote_text};
-
-/// A connection that its owner has left to itself meanwhile: `ER_NO_SUCH_THREAD`.
-const GONE: u16 = 1094;
-/// `ER_KILL_DENIED_ERROR`. The plan asks for the right where the policy depends on it; without it the connection may still leave.
-pub(super) const DENIED: u16 = 1095;
+use crate::server_error;
 
 /// The process list of one node, through a session of ours.
 pub(crate) struct ProcessList<'a> {
@@ -101,7 +97,9 @@ impl<'a> ProcessList<'a> {
             );
             match self.session.query(&sql).await {
                 Ok(rows) => closed += rows.iter().filter(|row| row.get::<i64>(0).is_ok_and(|did| did == 1)).count(),
-                Err(error) if matches!(error.code(), Some(GONE | DENIED)) => {}
+                Err(error)
+                    if matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR)) => {
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -124,7 +122,9 @@ impl<'a> ProcessList<'a> {
             match self.session.query_all(&format!("KILL CONNECTION {id}")).await {
                 Ok(_) => closed += 1,
                 // One that is in the middle of a statement in TOI cannot be ended; it is counted again.
-                Err(error) if matches!(error.code(), Some(GONE | DENIED)) => {}
+                Err(error)
+                    if matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR)) => {
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -15,6 +15,7 @@ use crate::cluster::{ClusterError, Session, quote_name};
 use crate::event::{Event, Seconds};
 use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::server_error;
 
 /// How often a node is looked at while something is waited for.
 pub(super) const POLL: Duration = Duration::from_millis(10);
@@ -75,11 +76,9 @@ impl<'a> Context<'a> {
 
     /// The quoted name of a table in the journal's database, which is made where it is missing.
     pub(super) async fn own_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
-        /// ER_NO_SUCH_TABLE.
-        const MISSING: u16 = 1146;
         let table = format!("{}.{name}", self.run.writer.database());
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
-            Err(error) if error.code() == Some(MISSING) => {
+            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
                 let mut session = self.nodes.on_writer().await?;
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
                 session.execute(&create, Some(Duration::from_secs(60))).await?;

@@ -5,7 +5,6 @@
 //! [`JournalWriter`] that is dropped without [`JournalWriter::finish`] leaves its run as a dead process would: open, to be resumed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -14,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::open::{held, left};
-use super::recorder::{Recorder, waits_for};
+use super::recorder::Recorder;
 use crate::balancer::Permit;
 use crate::cluster::journal::{Journal, NewRun, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
@@ -462,7 +461,7 @@ async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
         return Ok(first);
     }
     let since = Instant::now();
-    waits_for(format!("checking whether {}, which holds the lease, is still running", first.who()));
+    journal.connector().waits_for(format!("checking whether {}, which holds the lease, is still running", first.who()));
     tracing::info!("The lease is held by {}; checking whether it is still running.", first.who());
     while since.elapsed() < DEAD_AFTER {
         tokio::time::sleep(LOOK).await;
@@ -491,11 +490,10 @@ fn unusable(error: &ClusterError, settings: &Settings) -> Failure {
 }
 
 /// An id that sorts by time and that two processes do not share: UTC to the second, then six digits drawn from
-/// the process, the host, the time to the nanosecond and a counter.
+/// the process, the host, the time to the nanosecond and chance.
 fn new_id() -> String {
-    static COUNT: AtomicU64 = AtomicU64::new(0);
     let now = jiff::Timestamp::now();
-    let drawn = format!("{:?} {} {}", Holder::this(), now.as_nanosecond(), COUNT.fetch_add(1, Ordering::Relaxed));
+    let drawn = format!("{:?} {}", Holder::this(), now.as_nanosecond());
     let digits: String = Sha256::digest(drawn).iter().take(3).map(|byte| format!("{byte:02x}")).collect();
     format!("{}-{digits}", now.strftime("%Y%m%d-%H%M%S"))
 }

@@ -7,6 +7,7 @@ use super::trial::AS_SENT;
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::queries::with_row_count;
+use crate::server_error;
 use crate::sql::Dialect;
 
 /// Why a statement has no text to be sent.
@@ -57,13 +58,11 @@ impl MigrationSession {
     }
 
     async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
-        /// ER_BAD_DB_ERROR.
-        const NOT_MADE_YET: u16 = 1049;
         if step.sql.is_empty() {
             return Err(not_kept());
         }
         match self.enter(step.database.as_ref()).await {
-            Err(error) if error.code() == Some(NOT_MADE_YET) && step.constant => {}
+            Err(error) if error.code() == Some(server_error::BAD_DB_ERROR) && step.constant => {}
             entered => entered?,
         }
         if step.constant {

@@ -2,6 +2,7 @@
 
 use super::look::{Provider, provider};
 use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::server_error;
 
 pub(super) struct Nodes {
     pub(super) connector: Connector,
@@ -69,10 +70,8 @@ impl Nodes {
 
     /// Closes a client's session. One that has left by itself is closed.
     pub(super) async fn close_session(&mut self, node: usize, thread: u64) -> Result<(), ClusterError> {
-        /// ER_NO_SUCH_THREAD.
-        const NO_SUCH_THREAD: u16 = 1094;
         match self.observer(node).await?.query_all(&format!("KILL CONNECTION {thread}")).await {
-            Err(error) if error.code() != Some(NO_SUCH_THREAD) => Err(error),
+            Err(error) if error.code() != Some(server_error::NO_SUCH_THREAD) => Err(error),
             _ => Ok(()),
         }
     }

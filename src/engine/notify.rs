@@ -4,42 +4,17 @@
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use serde_json::{Value, json};
 
 use crate::cluster::lease::Holder;
-use crate::config::Settings;
-use crate::failure::Failure;
 use crate::report::metrics::needs_person;
 use crate::report::track::Board;
-use crate::run::{Outcome, RunKind};
+use crate::run::RunKind;
 
 /// The longest text of a message: what is written must fit into the pipe at once.
 const TEXT: usize = 4_000;
-
-/// The command whose run has not begun, and the site's command that is to hear of it.
-static ANNOUNCED: Mutex<Option<(&str, String)>> = Mutex::new(None);
-
-fn announced() -> MutexGuard<'static, Option<(&'static str, String)>> {
-    ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// `command` is about to begin a run. Should it end before, [`not_begun`] says so.
-pub(crate) fn announce(command: &'static str, settings: &Settings) {
-    *announced() = Some((command, settings.notify.clone()));
-}
-
-/// The command has failed. If its run had not begun, the site hears of it here.
-pub fn not_begun(failure: &Failure) {
-    let Some((command, notify)) = announced().take() else { return };
-    let mut board = Board { command: command.to_owned(), title: "not begun".to_owned(), ..Board::default() };
-    // With what helps: whoever reads it was not there.
-    let text = failure.to_string();
-    board.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
-    send(&notify, &message(News::Finished, &board, &text));
-}
 
 /// What has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +59,6 @@ pub(super) fn message(news: News, board: &Board, text: &str) -> Value {
 
 /// Starts the command, where there is one.
 pub(super) fn send(command: &str, message: &Value) {
-    *announced() = None;
     if command.is_empty() {
         return;
     }

@@ -15,10 +15,13 @@ use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Draft, Level, Part, Played};
+use crate::reason_code;
+use crate::server_error;
 use crate::sql::{Dialect, hex_text};
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: more is needed than was asked for.
-const NEEDS_MORE: [u16; 2] = [1845, 1846];
+const NEEDS_MORE: [u16; 2] =
+    [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
 /// What the server did with a statement.
 #[derive(Debug, Default)]
@@ -213,14 +216,12 @@ impl Player {
 
     /// Has the server read the text of a statement that is not run, because it works on files of the real table.
     async fn read(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
-        /// ER_PARSE_ERROR.
-        const SYNTAX: u16 = 1064;
         // A connection has a password, and the server logs what it reads.
         if !matches!(draft.kind, Kind::AlterTable | Kind::CreateTable) || names(&draft.sql, &["CONNECTION"]) {
             return Ok(());
         }
         match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&draft.sql))).await {
-            Err(error) if error.code() == Some(SYNTAX) => self.refused(session, draft, error).await,
+            Err(error) if error.code() == Some(server_error::PARSE_ERROR) => self.refused(session, draft, error).await,
             answer => server_only(answer),
         }
     }
@@ -323,11 +324,9 @@ impl Player {
             1005, 1049, 1050, 1051, 1054, 1060, 1061, 1072, 1091, 1146, 1176, 1215, 1347, 1356, 1359, 1360, 1822, 1824,
             4092,
         ];
-        /// ER_SP_DOES_NOT_EXIST.
-        const NO_ROUTINE: u16 = 1305;
         let ClusterError::Server { code, message, .. } = error else { return Err(error) };
         let of_the_twin = match code {
-            NO_ROUTINE => self.has_routine(session, &message).await?,
+            server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
             // `name.` may have been a table or an alias, and now it is a scratch database.
             _ if !self.twin.named(&draft.sql, self.dialect).1.is_empty() => true,
             code => NAMES.contains(&code) && self.is_unsure(draft),
@@ -335,7 +334,7 @@ impl Player {
         if !of_the_twin && !OF_THE_NODE.contains(&code) {
             let message = self.twin.real(&message);
             let text = sentence(format!("The server refuses this statement with error {code}: {message}"));
-            let reason = Reason::new("refused-by-server", text);
+            let reason = Reason::new(reason_code::REFUSED_BY_SERVER, text);
             self.shown.insert(draft.index, PlayResult { refused: Some(reason), ..PlayResult::default() });
         }
         // What the statements after it find in its tables is not what the migration would leave.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::clients::ProcessList;
-use super::recorder::waits_for;
 use crate::balancer::{Client, Fleet, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::failure::Failure;
@@ -69,7 +68,7 @@ pub(super) async fn will_leave_the_writer(
         return Ok(());
     }
     let node = &writer.node;
-    waits_for(format!("watching whether the clients of {node} renew their connections"));
+    connector.waits_for(format!("watching whether the clients of {node} renew their connections"));
     let mut session = connector.observer(connector.node(node)?).await?;
     let ours = aside.iter().filter(|(at, _)| at == node).map(|(_, thread)| *thread).collect();
     let mut list = ProcessList::new(&mut session, ours, fleet.monitors().await?, &policy.ignore_users);

@@ -2,15 +2,19 @@
 //!
 //! Nothing here can hold a run up or end it. What cannot be seen or written down is missing from the record.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::notify::{News, message, send};
+use crate::cluster::Progress;
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::Holder;
+use crate::config::Settings;
 use crate::event::{Event, Stamped, UpgradeEvent};
+use crate::failure::Failure;
 use crate::plan::check::Finding;
 use crate::report::track::{Board, Chunk, Leg, Meter, Note, Reading, note};
+use crate::run::Outcome;
 
 /// How often a run says how it stands, at first; one that takes hours does so less often.
 const SAY: Duration = Duration::from_secs(2);
@@ -21,9 +25,6 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const POINTS: usize = 10;
 /// How long points wait for others at most.
 const KEEP: Duration = Duration::from_secs(60);
-
-/// The recorder of this process, where a view wants one.
-static SHARED: OnceLock<Recorder> = OnceLock::new();
 
 /// Holds what a run has reported so far. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +44,8 @@ struct Inner {
     kept: Option<Instant>,
     /// The site's command; empty where there is none.
     notify: String,
+    /// The command whose run has not begun, and the site's command that is to hear of it.
+    announced: Option<(&'static str, String)>,
     /// Another run reports to the site how all of it began and ended.
     part: bool,
     /// What a person may have to see to, and since when.
@@ -59,16 +62,16 @@ fn stamp() -> f64 {
     (now() * 1e3).round() / 1e3
 }
 
-/// Says what this process waits for, where somebody watches.
-pub(crate) fn waits_for(text: impl Into<String>) {
-    if let Some(recorder) = SHARED.get() {
-        recorder.inner().board.doing = text.into();
+impl Progress for Recorder {
+    fn waits_for(&self, text: String) {
+        self.inner().board.doing = text;
     }
 }
 
 impl Inner {
-    fn notify(&self, news: News, text: &str) {
+    fn notify(&mut self, news: News, text: &str) {
         if !self.part || news == News::Waiting {
+            self.announced = None;
             send(&self.notify, &message(news, &self.board, text));
         }
     }
@@ -86,14 +89,24 @@ impl Inner {
 }
 
 impl Recorder {
-    /// The recorder of this process, for a view. The next run uses it.
-    pub fn shared() -> Self {
-        SHARED.get_or_init(Self::default).clone()
+    /// `command` is about to begin a run. Should it end before, [`Recorder::not_begun`] says so.
+    pub(crate) fn announce(&self, command: &'static str, settings: &Settings) {
+        self.inner().announced = Some((command, settings.notify.clone()));
     }
 
-    /// The recorder for a run that begins: the one that a view watches, or one of its own.
-    pub(super) fn for_run() -> Self {
-        SHARED.get().cloned().unwrap_or_default()
+    /// The site has heard that the command has begun.
+    pub(super) fn has_begun(&self) {
+        self.inner().announced = None;
+    }
+
+    /// The command has failed. If its run had not begun, the site hears of it here.
+    pub(crate) fn not_begun(&self, failure: &Failure) {
+        let Some((command, notify)) = self.inner().announced.take() else { return };
+        let mut board = Board { command: command.to_owned(), title: "not begun".to_owned(), ..Board::default() };
+        // With what helps: whoever reads it was not there.
+        let text = failure.to_string();
+        board.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
+        send(&notify, &message(News::Finished, &board, &text));
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -113,8 +126,9 @@ impl Recorder {
     /// The nodes and the parts of a run that is about to begin.
     pub(super) fn begin(&self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
         let mut inner = self.inner();
-        let checks = std::mem::take(&mut inner.checks);
-        *inner = Inner { checks, notify: notify.to_owned(), by: Holder::this().to_string(), ..Inner::default() };
+        let (checks, announced) = (std::mem::take(&mut inner.checks), inner.announced.take());
+        *inner =
+            Inner { checks, announced, notify: notify.to_owned(), by: Holder::this().to_string(), ..Inner::default() };
         inner.board.begin(nodes, legs);
     }
 

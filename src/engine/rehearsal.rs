@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::active_run::ActiveRun;
 use super::journal_writer::JournalWriter;
 use super::open::refuse_open;
-use super::recorder::waits_for;
 use super::reporter::report_without_run;
 use super::rotation;
 use super::signals::Signals;
@@ -17,7 +16,8 @@ use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
-use crate::event::{Event, EventSink, Seconds};
+use crate::engine::Listener;
+use crate::event::{Event, Seconds};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Policy;
 use crate::plan::check::{Verdict, faults_of};
@@ -96,9 +96,9 @@ pub(crate) async fn rehearse(
     gone: &[String],
     settings: &Settings,
     agree: &dyn Fn(&str, &str) -> Result<(), Failure>,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
 ) -> Result<Rehearsal, Failure> {
-    let connector = Connector::open(settings).await?;
+    let connector = Connector::open(settings).await?.showing(sink.recorder());
     // What an earlier rehearsal has left is put back below.
     refuse_open(&connector, settings, |open| open.kind == RunKind::BalancerCheck).await?;
     let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
@@ -188,7 +188,11 @@ async fn hold_empty(
     rotation::report_drained(run, &saved.node, started, &emptied);
     seen.empty_seconds = emptied.took.as_secs_f64();
     (seen.closed_idle, seen.closed_busy, seen.repaired) = (emptied.closed_idle, emptied.closed_busy, emptied.repaired);
-    waits_for(format!("{} stays out for {} s, to see whether something undoes the drain", saved.node, HOLD.as_secs()));
+    run.connector.waits_for(format!(
+        "{} stays out for {} s, to see whether something undoes the drain",
+        saved.node,
+        HOLD.as_secs()
+    ));
     let held = Instant::now();
     while held.elapsed() < HOLD {
         tokio::time::sleep(LOOK).await;
@@ -214,7 +218,7 @@ async fn put_back_what_another_left(
     gone: &[String],
     connector: &Connector,
     settings: &Settings,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
 ) -> Result<(), Failure> {
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::BalancerCheck).await? else {
         return Ok(());

@@ -15,11 +15,19 @@ use crate::run::Outcome;
 /// How often it is repeated that the run still waits for the same thing.
 const WAITING_AGAIN: Duration = Duration::from_secs(10);
 
+/// Whoever a run reports to.
+pub trait Listener: EventSink {
+    /// The recorder that it reads the run's state from. Without one, the run has its own.
+    fn recorder(&self) -> Recorder {
+        Recorder::default()
+    }
+}
+
 /// Reports the events of one run. Clones report to the same listeners.
 #[derive(Clone)]
 pub(super) struct Reporter<'a> {
     pub(super) recorder: Recorder,
-    sink: Rc<RefCell<&'a mut dyn EventSink>>,
+    sink: Rc<RefCell<&'a mut dyn Listener>>,
     run: String,
     started: Instant,
     /// What the run was last said to wait for, and when.
@@ -27,8 +35,8 @@ pub(super) struct Reporter<'a> {
 }
 
 impl<'a> Reporter<'a> {
-    pub(super) fn new(run: &str, sink: &'a mut dyn EventSink) -> Self {
-        let (recorder, sink) = (Recorder::for_run(), Rc::new(RefCell::new(sink)));
+    pub(super) fn new(run: &str, sink: &'a mut dyn Listener) -> Self {
+        let (recorder, sink) = (sink.recorder(), Rc::new(RefCell::new(sink)));
         Self { recorder, sink, run: run.to_owned(), started: Instant::now(), waiting: None }
     }
 
@@ -93,3 +101,5 @@ pub(super) struct NoSink;
 impl EventSink for NoSink {
     fn event(&mut self, _: &Stamped) {}
 }
+
+impl Listener for NoSink {}

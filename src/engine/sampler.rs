@@ -198,6 +198,6 @@ mod tests {
     async fn the_end_waits_for_no_full_second() {
         let (stop, stopped) = watch::channel(false);
         stop.send(true).unwrap();
-        assert!(count(Recorder::shared(), stopped).now_or_never().is_some());
+        assert!(count(Recorder::default(), stopped).now_or_never().is_some());
     }
 }

@@ -11,14 +11,13 @@ use super::migration_session::{MigrationSession, not_kept};
 use crate::cluster::ClusterError;
 use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
 use crate::sql::hex_text;
 
 /// The table in the journal's database that holds what a session would lose. A run's row goes when the run ends.
 const SAVED: &str = "saved_session";
 const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
-/// ER_NO_SUCH_TABLE.
-const NO_TABLE: u16 = 1146;
 
 impl MigrationSession {
     async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
@@ -83,7 +82,7 @@ impl MigrationSession {
             "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
         );
         match self.session.query(&sql).await {
-            Err(error) if error.code() == Some(NO_TABLE) => Ok(None),
+            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(None),
             rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
         }
     }

@@ -20,7 +20,7 @@ use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
-use crate::event::EventSink;
+use crate::engine::Listener;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::report::track::{Board, Leg, legs};
 use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
@@ -35,7 +35,7 @@ pub async fn take_over(
     agreed: Option<&str>,
     connector: &Connector,
     settings: &Settings,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Option<Ending>, Failure> {
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {

@@ -18,6 +18,7 @@ use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
 use crate::event::Event;
 use crate::run::Answer;
+use crate::server_error;
 use crate::sql::{Dialect, quote_name, with_definer, without_secrets};
 
 /// How long a statement may try to get its table on one node.
@@ -33,9 +34,7 @@ const ATTEMPTS: usize = 5;
 
 /// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
 pub(super) fn needs_toi(error: &ClusterError) -> bool {
-    /// ER_SPECIFIC_ACCESS_DENIED_ERROR.
-    const NOT_ALLOWED: u16 = 1227;
-    error.code() == Some(NOT_ALLOWED) || error.is_read_only()
+    error.code() == Some(server_error::SPECIFIC_ACCESS_DENIED_ERROR) || error.is_read_only()
 }
 
 /// Whose trigger it is, and what belongs before the statement for it.
@@ -208,7 +207,12 @@ pub(super) async fn on_node(
     gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
     /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
-    const TRY_AGAIN: [u16; 4] = [1205, 1213, 1317, 1969];
+    const TRY_AGAIN: [u16; 4] = [
+        server_error::LOCK_WAIT_TIMEOUT,
+        server_error::LOCK_DEADLOCK,
+        server_error::QUERY_INTERRUPTED,
+        server_error::STATEMENT_TIMEOUT,
+    ];
     let deadline = Instant::now() + LOCAL;
     let mut wait = WAIT;
     let open = opening(nodes, node, sql).await?;

@@ -7,6 +7,7 @@ use super::trial::{LIMIT, has_safe_engines, unreplicated};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::ddl::model::Settings;
 use crate::plan::facts::TableName;
+use crate::server_error;
 use crate::sql::{Dialect, Token, replaced, tokens};
 use crate::verify::SCRATCH_PREFIX;
 
@@ -44,11 +45,6 @@ pub(crate) async fn clean(connector: &Connector) {
 
 /// Copying a table of more partitions would take longer than it is worth: each is a file.
 const PARTITIONS: usize = 64;
-
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
-/// ER_TABLE_EXISTS_ERROR.
-const EXISTS: u16 = 1050;
 
 /// How like a scratch table is to the one that it stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,7 +144,9 @@ impl Twin {
     pub(super) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
-                session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch))).await?;
+                session
+                    .query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch)))
+                    .await?;
             }
             session.close().await;
         }
@@ -169,7 +167,7 @@ impl Twin {
 
     async fn copied(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
         /// The last one is ER_BAD_DB_ERROR.
-        const ABSENT: [u16; 2] = [NO_SUCH_TABLE, 1049];
+        const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
         let Some(scratch) = self.of(&name.database) else { return Ok(Likeness::None) };
         let shown = match shown(session, &name.database, &name.table).await {
             Ok(shown) => shown,
@@ -189,7 +187,7 @@ impl Twin {
         let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
         let made = match self.run(session, &create, true).await {
             // It is here already.
-            Err(ClusterError::Server { code: EXISTS, .. }) => Ok(()),
+            Err(ClusterError::Server { code: server_error::TABLE_EXISTS_ERROR, .. }) => Ok(()),
             made => made,
         };
         match made {
@@ -313,7 +311,9 @@ impl Twin {
                 false => session.one(sql, LIMIT).await.map(|_| ()),
             };
             let Err(error) = answer else { return Ok(()) };
-            let ClusterError::Server { code: NO_SUCH_TABLE, message, .. } = &error else { return Err(error) };
+            let ClusterError::Server { code: server_error::NO_SUCH_TABLE, message, .. } = &error else {
+                return Err(error);
+            };
             let Some(name) = self.missing(message).filter(|name| asked.insert(name.clone())) else { return Err(error) };
             let rows = session.query("SELECT DATABASE()").await?;
             let current = rows.iter().next().map(|row| row.get::<Option<String>>(0)).transpose()?.flatten();

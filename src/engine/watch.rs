@@ -6,6 +6,7 @@ use super::method::rows::replay;
 use crate::cluster::ClusterError;
 use crate::plan::{Method, Plan, WRITTEN_KEYS, Watch};
 use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
 
 const WRITTEN_COLUMNS: &str =
     "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
@@ -30,7 +31,7 @@ pub(super) async fn begin(cx: &mut Context<'_>) -> Option<Answer> {
 
 async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     /// The migration locks a view, or a table that it has dropped.
-    const NO_TABLE: [u16; 2] = [1146, 1347];
+    const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
     let (passed, last) = bounds(cx);
     remove(cx, passed).await?;
     let live: Vec<&Watch> =

@@ -29,6 +29,7 @@ use crate::ddl::model::{BaseType, Column, Table, same_name};
 use crate::ddl::{self, Algorithm, Loss};
 use crate::migration::{Direction, Migration};
 use crate::plan::{Job, forbids_duplicates};
+use crate::reason_code;
 use crate::sql;
 
 /// Waits until the files before have been followed, and gives the tables that they leave to what it is given. Called once.
@@ -367,7 +368,9 @@ impl<'a> ParsedFile<'a> {
         // Rows that lose their parent are no longer what the key of before allowed.
         let parents = parent.and_then(|parent| self.row_changes(unit, parent).next_back());
         let since = since.max(parents.map_or(0, |change| change.moment.statement + 1));
-        if matches!(code, "duplicates" | "orphans") && self.was_in_force(unit, table, clause, since) {
+        if matches!(code, reason_code::DUPLICATES | reason_code::ORPHANS)
+            && self.was_in_force(unit, table, clause, since)
+        {
             return None;
         }
         // The file makes what the question is about, or changes it.
@@ -377,7 +380,7 @@ impl<'a> ParsedFile<'a> {
             || parent.is_some_and(|parent| self.changed(unit, parent, &[]).is_some() || self.is_new(unit, parent));
         let grows = !old.is_empty() && old.len() < columns.len();
         let unchanged = since == 0 && grows && unit.before.is_none();
-        question.widens = code == "duplicates" && unchanged && replaces_primary_key(unit, clause, &old);
+        question.widens = code == reason_code::DUPLICATES && unchanged && replaces_primary_key(unit, clause, &old);
         Some(question)
     }
 

@@ -4,6 +4,7 @@ use super::rejected::{self, WRITES_REJECTED};
 use super::time_zone::OWN_TIME_ZONE;
 use super::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
+use crate::reason_code;
 
 /// Where a roll could happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,7 +228,7 @@ fn conditional(question: &Question) -> Suitability {
     if !open.is_empty() {
         let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
-        return Suitability::no(Reason::new("roll-conditions-open", text)).under(conditions);
+        return Suitability::no(Reason::new(reason_code::ROLL_CONDITIONS_OPEN, text)).under(conditions);
     }
     if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
@@ -320,7 +321,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
                     again: its pt-online-schema-change copies the table in chunks without a long stall.";
         alternatives.push(Reason::new(INSTALL_COPY_TOOL, text));
     }
-    if [WRITES_REJECTED, "roll-conditions-open"].contains(&rsu.reason.code.as_str()) {
+    if [WRITES_REJECTED, reason_code::ROLL_CONDITIONS_OPEN].contains(&rsu.reason.code.as_str()) {
         let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
         alternatives.push(Reason::new(
             "accept-conditions",

@@ -3,6 +3,7 @@
 
 use super::{Draft, Played};
 use crate::ddl::{Algorithm, Moves, Reason};
+use crate::reason_code;
 
 impl Played {
     fn words(self) -> String {
@@ -22,7 +23,7 @@ impl Draft {
         let lock = self.judgement.lock;
         let rules = Played { algorithm, lock };
         // What is demanded by a variable is not what the server would need. Where the rules lack a fact, they take the worst.
-        let demanded = self.judgement.reasons.iter().any(|reason| reason.code == "demands-copy");
+        let demanded = self.judgement.reasons.iter().any(|reason| reason.code == reason_code::DEMANDS_COPY);
         let cheaper = played.algorithm <= algorithm && played.lock <= lock;
         if played == rules || cheaper && (demanded || !self.judgement.certain) {
             return;

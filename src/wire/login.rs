@@ -5,6 +5,7 @@ use std::io;
 
 use super::tls::Encryption;
 use super::{Message, Wire, packets};
+use crate::server_error;
 
 /// Without it the client speaks as MariaDB's own do.
 const OF_MYSQL: u32 = 0x01;
@@ -142,7 +143,14 @@ pub(crate) async fn log_in(client: &mut Wire, node: &mut Wire, encryption: &Encr
     let (agreed, ahead) = match begin(&mut login, node, encryption, &greeting).await? {
         Ok(begun) => begun,
         Err(refusal) => {
-            client.send(&error(login.number.wrapping_add(1), 1043, "08S01", &refusal.to_string())).await?;
+            client
+                .send(&error(
+                    login.number.wrapping_add(1),
+                    server_error::HANDSHAKE_ERROR,
+                    "08S01",
+                    &refusal.to_string(),
+                ))
+                .await?;
             return Ok(Login::Stopped(refusal));
         }
     };
@@ -198,7 +206,7 @@ pub(crate) async fn converse(
         let number = said.number.wrapping_sub(ahead);
         if said.payload.starts_with(GIVE_PASSWORD) && !proven {
             let refusal = LoginRefusal::WantsPassword;
-            client.send(&error(number, 1043, "08S01", &refusal.to_string())).await?;
+            client.send(&error(number, server_error::HANDSHAKE_ERROR, "08S01", &refusal.to_string())).await?;
             return Ok(Err(refusal));
         }
         client.send(&packets(number, &said.payload)).await?;

@@ -402,6 +402,7 @@ async fn rsu_that_does_not_begin_is_caught() -> Result<(), Error> {
         nodes: Vec<Node>,
         tasks: Vec<tokio::task::JoinHandle<()>>,
     }
+    impl galera_schema::engine::Listener for Committers {}
     impl EventSink for Committers {
         fn event(&mut self, event: &Stamped) {
             if let Event::Drained { node, .. } = &event.event {

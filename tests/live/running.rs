@@ -91,6 +91,8 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
 #[derive(Default)]
 pub struct Events(pub Vec<Stamped>);
 
+impl engine::Listener for Events {}
+
 impl EventSink for Events {
     fn event(&mut self, event: &Stamped) {
         self.0.push(event.clone());

@@ -10,6 +10,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -173,7 +175,7 @@ impl MaxScale {
             (None, Some(token)) => format!("Bearer {}", token.expose_secret()),
             (user, password) => format!(
                 "Basic {}",
-                base64(&format!(
+                BASE64_STANDARD.encode(format!(
                     "{}:{}",
                     user.as_deref().unwrap_or_default(),
                     password.as_ref().map_or("", ExposeSecret::expose_secret)
@@ -434,28 +436,10 @@ impl MaxScale {
     }
 }
 
-/// Base64 with padding, for basic authentication (RFC 7617).
-fn base64(text: &str) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let digit = |bits: u32, shift: u32| char::from(DIGITS[(bits >> shift & 63) as usize]);
-    text.as_bytes()
-        .chunks(3)
-        .flat_map(|chunk| {
-            let bits = chunk.iter().fold(0u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-            let pad = |wanted: usize, shift: u32| if chunk.len() >= wanted { digit(bits, shift) } else { '=' };
-            [digit(bits, 18), digit(bits, 12), pad(2, 6), pad(3, 0)]
-        })
-        .collect()
-}
-
 /// A server's name in a path.
 fn percent(name: &str) -> String {
-    name.bytes()
-        .map(|byte| match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => char::from(byte).to_string(),
-            other => format!("%{other:02X}"),
-        })
-        .collect()
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 impl Balancer for MaxScale {
@@ -511,22 +495,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64_is_that_of_the_rfc() {
-        for (text, expected) in [
-            ("", ""),
-            ("f", "Zg=="),
-            ("fo", "Zm8="),
-            ("foo", "Zm9v"),
-            ("foob", "Zm9vYg=="),
-            ("admin:mariadb", "YWRtaW46bWFyaWFkYg=="),
-        ] {
-            assert_eq!(base64(text), expected);
-        }
-    }
-
-    #[test]
     fn every_certificate_of_a_file_counts() {
-        let pem = |text: &str| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64(text));
+        let pem = |text: &str| {
+            format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", BASE64_STANDARD.encode(text))
+        };
         let found = certificates((pem("root") + &pem("intermediate")).as_bytes()).unwrap();
         assert_eq!(found.iter().map(Certificate::der).collect::<Vec<_>>(), [&b"root"[..], b"intermediate"]);
         assert!(certificates(b"no PEM").is_err());

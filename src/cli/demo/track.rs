@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::picture::{Phase, PhaseSpan};
+use crate::engine::{Listener, Recorder};
 use crate::event::{Event, EventSink, Stamped};
 use crate::plan::{Method, Plan};
 use crate::sandbox::workload::Window;
@@ -116,6 +117,12 @@ impl<'a, S> Track<'a, S> {
         if let Some((cycle, ..)) = self.open.get_mut(node) {
             change(cycle);
         }
+    }
+}
+
+impl<S: Listener> Listener for Track<'_, S> {
+    fn recorder(&self) -> Recorder {
+        self.view.recorder()
     }
 }
 

@@ -12,11 +12,15 @@ use crate::config::login_in;
 use crate::failure::Failure;
 use crate::plan::accounts::{AccountKind, Servers, account, create_user_by_hash};
 use crate::plan::facts::{NodeObservation, seen_nodes};
+use crate::server_error;
 
-/// ER_OPTION_PREVENTS_STATEMENT.
-const PREVENTED: u16 = 1290;
 /// The server refuses somebody who may not create accounts or hand on privileges (1045 for a GRANT without GRANT OPTION).
-const FORBIDDEN: [u16; 4] = [1044, 1045, 1142, 1227];
+const FORBIDDEN: [u16; 4] = [
+    server_error::DBACCESS_DENIED_ERROR,
+    server_error::ACCESS_DENIED_ERROR,
+    server_error::TABLEACCESS_DENIED_ERROR,
+    server_error::SPECIFIC_ACCESS_DENIED_ERROR,
+];
 
 /// The accounts to log in with, and where they are recorded.
 pub(super) struct Logins<'a> {
@@ -100,7 +104,9 @@ impl Logins<'_> {
 
 /// Says what an account needs that creates others.
 fn refused(error: ClusterError) -> Failure {
-    if error.code() == Some(PREVENTED) && error.to_string().contains("password-validation") {
+    if error.code() == Some(server_error::OPTION_PREVENTS_STATEMENT)
+        && error.to_string().contains("password-validation")
+    {
         return Failure::refused(
             "A plugin validates passwords, so the server takes no hash of one. The password itself would stand in its logs.",
         )

@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::unseen;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Activity, Blocker, Idle, Replica, Seen, Unseen};
+use crate::server_error;
 
 /// A statement's text is cut after this many characters.
 const STATEMENT: usize = 200;
 /// An applier that waits for so long to run a statement is held up by a session of its node. Seconds.
 const STUCK: u64 = 3;
-/// `Unknown table` of information_schema: its plugin is not loaded.
-const UNKNOWN_TABLE: u16 = 1109;
 
 /// A thread of the server.
 pub(super) struct Thread {
@@ -184,7 +183,7 @@ pub(super) async fn metadata_locks(session: &mut Session) -> Result<Seen<Vec<Met
         "SELECT thread_id, lock_mode, lock_type, table_schema, table_name FROM information_schema.metadata_lock_info";
     let rows = match session.query(sql).await {
         Ok(rows) => rows,
-        Err(error) if error.code() == Some(UNKNOWN_TABLE) => {
+        Err(error) if error.code() == Some(server_error::UNKNOWN_TABLE) => {
             return Ok(Err(Unseen {
                 why: "the server's plugin `metadata_lock_info` is not loaded".into(),
                 grant: None,

@@ -8,6 +8,7 @@ use super::unseen;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
 use crate::plan::{Grant, UTC_OFFSETS};
+use crate::server_error;
 
 /// What SHOW GLOBAL VARIABLES is kept of, beside everything that begins with `wsrep_` or `innodb_`: settings that change
 /// which algorithm a statement takes, what comes out of it, or whether it is safe (measured on 10.11.19), and where the
@@ -338,7 +339,7 @@ fn recv_queue_limit(options: &BTreeMap<String, String>, members: u64) -> Option<
 async fn disk_free(session: &mut Session, datadir: &str) -> Result<Seen<u64>, ClusterError> {
     let rows = match session.query("SELECT path, available FROM information_schema.disks").await {
         Ok(rows) => rows,
-        Err(ClusterError::Server { code: 1109, .. }) => {
+        Err(ClusterError::Server { code: server_error::UNKNOWN_TABLE, .. }) => {
             let why = "the server's plugin `disks` is not loaded".to_owned();
             return Ok(Err(Unseen { why, grant: None }));
         }

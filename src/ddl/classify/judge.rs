@@ -10,6 +10,7 @@ use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Applied, Key, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::{Algorithm, Lock, Loss, Reason, losses};
+use crate::reason_code;
 use crate::sql::ServerVersion;
 
 /// What the server will do with a statement.
@@ -32,7 +33,7 @@ pub struct Judgement {
 }
 
 /// The reason that the server refuses what is written about the way.
-const REFUSED: &str = "refused-by-server";
+const REFUSED: &str = reason_code::REFUSED_BY_SERVER;
 
 impl Judgement {
     /// Why the server is sure to refuse the ALGORITHM or the LOCK that is written.
@@ -96,7 +97,7 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             if history == Some(Cut::Unknown) {
                 judgement.certain = false;
                 text.clone_into(&mut judgement.execute);
-                judgement.reasons.push(Reason::new("missing-fact", history::UNKNOWN));
+                judgement.reasons.push(Reason::new(reason_code::MISSING_FACT, history::UNKNOWN));
             }
             judgement
         }
@@ -335,7 +336,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
         // What no definition shows: a hidden FTS_DOC_ID, NULL beside AUTO_INCREMENT, or what a default comes to.
         Some(_) => {
             return Reason::new(
-                "missing-fact",
+                reason_code::MISSING_FACT,
                 format!(
                     "The definition of {table} does not show all that this depends on (a FULLTEXT key that it once \
                      had, NULL beside AUTO_INCREMENT, or whether a default fits), so the worst case is assumed: {}.",
@@ -345,7 +346,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
         }
     };
     Reason::new(
-        "missing-fact",
+        reason_code::MISSING_FACT,
         format!(
             "{what}, so the worst case is assumed: {}. Give a dump with --schema, or a cluster.",
             algorithm.keyword()

@@ -4,6 +4,7 @@ use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{Operation, PartitionMethod, PartitionOp, PartitionValues};
 use crate::ddl::model::Table;
+use crate::reason_code;
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// Clauses whose effect on rows is not seen by holding two tables against each other.
@@ -151,7 +152,7 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
             }
             Operation::RenameColumn { from, to, .. } => {
                 sides.condition(
-                    "renamed-column-unused",
+                    reason_code::RENAMED_COLUMN_UNUSED,
                     format!("Nothing names `{}` or `{}`, {UNTIL}.", from.value, to.value),
                 );
             }
@@ -175,7 +176,7 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
             _ => sides.never(
                 Lost,
                 Lost,
-                "missing-fact",
+                reason_code::MISSING_FACT,
                 "The table's definition is not known, and without it this clause cannot be judged.",
             ),
         }
@@ -221,7 +222,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         }
     } else {
         sides.condition(
-            "new-column-unused",
+            reason_code::NEW_COLUMN_UNUSED,
             format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", column.name.value),
         );
     }
@@ -232,7 +233,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         sides.never(
             Differs,
             Differs,
-            "missing-fact",
+            reason_code::MISSING_FACT,
             "The table's definition is not known, and without it the foreign key cannot be judged.",
         );
     }

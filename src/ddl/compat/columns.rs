@@ -8,6 +8,7 @@ use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{BaseType, GeneratedKind};
 use crate::ddl::model::{Column, ColumnType, Table};
 use crate::ddl::profile::ServerProfile;
+use crate::reason_code;
 use crate::sql::ServerVersion;
 use crate::sql::quote_name as quote;
 
@@ -69,7 +70,7 @@ pub(super) fn compare(sides: &mut Sides, old: &Column, new: &Column, profile: &S
     let name = &new.name;
     if !old.name.eq_ignore_ascii_case(name) {
         sides.condition(
-            "renamed-column-unused",
+            reason_code::RENAMED_COLUMN_UNUSED,
             format!(
                 "Each node knows one of the names `{}` and `{name}` only, so nothing names the column, {UNTIL}.",
                 old.name

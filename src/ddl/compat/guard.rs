@@ -12,6 +12,7 @@ use super::render::{qualified, type_of};
 use super::witness::{self, KeyGuard, ParentGuard, is_written};
 use crate::ddl::ast::{BaseType, Body, KeyType, Operation, ReferentialAction, Statement};
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
+use crate::server_error;
 use crate::sql::quote_name as quote;
 use crate::sql::{Dialect, TokenKind, tokens, unquote};
 
@@ -96,15 +97,23 @@ impl Fault {
     /// SQLSTATE, the server's number for it, and its words.
     fn words(&self) -> (&'static str, u16, String) {
         match self {
-            Self::Null(column) => ("23000", 1048, format!("Column '{column}' cannot be null")),
-            Self::Range(column) => ("22003", 1264, format!("Out of range value for column '{column}'")),
-            Self::Length(column) => ("22001", 1406, format!("Data too long for column '{column}'")),
-            Self::Character(column) | Self::NotAscii(column) => {
-                ("22007", 1366, format!("Incorrect string value for column '{column}'"))
+            Self::Null(column) => ("23000", server_error::BAD_NULL_ERROR, format!("Column '{column}' cannot be null")),
+            Self::Range(column) => {
+                ("22003", server_error::WARN_DATA_OUT_OF_RANGE, format!("Out of range value for column '{column}'"))
             }
+            Self::Length(column) => {
+                ("22001", server_error::DATA_TOO_LONG, format!("Data too long for column '{column}'"))
+            }
+            Self::Character(column) | Self::NotAscii(column) => (
+                "22007",
+                server_error::TRUNCATED_WRONG_VALUE_FOR_FIELD,
+                format!("Incorrect string value for column '{column}'"),
+            ),
             // The server's own SQLSTATE for 1265 is that of a warning, which refuses nothing.
-            Self::Member(column) => ("22007", 1265, format!("Data truncated for column '{column}'")),
-            Self::Check(name) => ("23000", 4025, format!("CONSTRAINT `{name}` failed")),
+            Self::Member(column) => {
+                ("22007", server_error::DATA_TRUNCATED, format!("Data truncated for column '{column}'"))
+            }
+            Self::Check(name) => ("23000", server_error::CONSTRAINT_FAILED, format!("CONSTRAINT `{name}` failed")),
         }
     }
 }
@@ -154,7 +163,11 @@ impl Guard {
                 vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]
             }
             Self::Unused { column, kind, text, default } => {
-                let refused = refusal("42S22", 1054, &format!("Unknown column '{column}' in 'field list'"));
+                let refused = refusal(
+                    "42S22",
+                    server_error::BAD_FIELD_ERROR,
+                    &format!("Unknown column '{column}' in 'field list'"),
+                );
                 let exact = if *text { "BINARY " } else { "" };
                 // A variable of the column's type holds the default as the column does: FLOAT makes another number of 0.1.
                 let sql = format!(

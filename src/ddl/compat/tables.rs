@@ -12,6 +12,7 @@ use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::GeneratedKind;
 use crate::ddl::model::{Column, ColumnDefault, Table};
 use crate::ddl::profile::ServerProfile;
+use crate::reason_code;
 use crate::sql::{Function, ServerVersion};
 
 /// From this version on appliers fill in the default of a long column: seen on 11.8.6, and not on 10.11.19.
@@ -23,7 +24,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
         sides.never(
             Lost,
             Lost,
-            "missing-fact",
+            reason_code::MISSING_FACT,
             format!("A part of the definition of {} was not understood.", before.name),
         );
     }
@@ -86,7 +87,7 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
         // No client names a column that was dropped before.
         if !old.name.starts_with(KEPT_PREFIX) {
             sides.condition(
-                "dropped-column-unused",
+                reason_code::DROPPED_COLUMN_UNUSED,
                 format!("Nothing reads or writes `{}`, {UNTIL}: rows from changed nodes come without it.", old.name),
             );
         }
@@ -203,7 +204,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         return;
     }
     let text = format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", new.name);
-    sides.kept("new-column-unused", text, guard::unused(new));
+    sides.kept(reason_code::NEW_COLUMN_UNUSED, text, guard::unused(new));
 }
 
 fn volatile_text(text: &str) -> bool {

@@ -6,6 +6,7 @@ use super::rejection::{Rejection, Writes};
 use super::render::{qualified, type_of};
 use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::{Column, ColumnId, ForeignKey, Key, KeyPart, Table};
+use crate::server_error;
 use crate::sql::{quote_name as quote, quote_text};
 
 /// Declares a variable with the text of the statement that runs the trigger: nothing else shows a trigger IGNORE or ON DUPLICATE
@@ -211,7 +212,7 @@ impl KeyGuard {
             pairs(&self.parts, "", "=", "NEW."),
             pairs(&self.parts, "guarded.", "=", "NEW."),
             is_row(identity, "NEW"),
-            refusal("23000", 1062, &format!("Duplicate entry for key '{}'", self.key))
+            refusal("23000", server_error::DUP_ENTRY, &format!("Duplicate entry for key '{}'", self.key))
         )
     }
 
@@ -327,7 +328,7 @@ impl ParentGuard {
     /// What is done after a row of the child is written and changed, and before it is deleted.
     pub(super) fn child(&self, table: &str) -> [String; 3] {
         let text = "Cannot add or update a child row: a foreign key constraint fails";
-        let refused = format!("EXIT HANDLER FOR 1452 {}", refusal("23000", 1452, text));
+        let refused = format!("EXIT HANDLER FOR 1452 {}", refusal("23000", server_error::NO_REFERENCED_ROW_2, text));
         // Nodes that apply changes side by side must delete the child before its parent. They know that the two belong together
         // when the child's change touches the parent, too.
         let left = self.ask(table, "OLD", "EXIT HANDLER FOR 1452 BEGIN END;");
@@ -370,7 +371,11 @@ impl ParentGuard {
             theirs.push(format!("NOT ({})", itself.collect::<Vec<_>>().join(" AND ")));
         }
         let theirs = theirs.join(" AND ");
-        let refused = refusal("23000", 1451, "Cannot delete or update a parent row: a foreign key constraint fails");
+        let refused = refusal(
+            "23000",
+            server_error::ROW_IS_REFERENCED_2,
+            "Cannot delete or update a parent row: a foreign key constraint fails",
+        );
         let asked = |cascade: Option<String>| {
             // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
             // parent might stay after all, and without the checks nothing cascades.

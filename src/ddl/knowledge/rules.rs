@@ -9,6 +9,7 @@
 use super::Fact::{self, *};
 use super::facts::{FactSet, Known};
 use crate::ddl::{Algorithm, Lock};
+use crate::reason_code;
 use crate::sql::ServerVersion;
 
 /// The versions that a rule holds for: from the first, up to and without the second.
@@ -125,7 +126,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "a safety rule of this program",
     ),
     rule(
-        "demands-copy",
+        reason_code::DEMANDS_COPY,
         &[DemandsCopy, DoesSomething],
         Rows,
         "ALGORITHM=COPY is demanded, by the statement or by alter_algorithm.",
@@ -632,21 +633,21 @@ pub const RULES: &[Rule<Algorithm>] = &[
     .unless(&[RebuildsInstantly]),
     // --- InnoDB: what is rebuilt inside the engine ---
     rule(
-        "instant-blocked",
+        reason_code::INSTANT_BLOCKED,
         &[InnoDb, AddsStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be added instantly, so the table is rebuilt.",
         "M; S: handler0alter.cc instant_alter_column_possible",
     ),
     rule(
-        "instant-blocked",
+        reason_code::INSTANT_BLOCKED,
         &[InnoDb, DropsStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be dropped instantly, so the table is rebuilt.",
         "M; S: handler0alter.cc instant_alter_column_possible",
     ),
     rule(
-        "instant-blocked",
+        reason_code::INSTANT_BLOCKED,
         &[InnoDb, MovesStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be moved instantly, so the table is rebuilt.",
@@ -684,7 +685,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "M; S: handler0alter.cc, MDEV-15563",
     ),
     rule(
-        "not-null",
+        reason_code::NOT_NULL,
         &[InnoDb, AddsNotNull],
         Inplace,
         "Adding NOT NULL rebuilds the table and fails on the first NULL.",
@@ -771,21 +772,21 @@ pub const RULES: &[Rule<Algorithm>] = &[
 /// Why columns of an InnoDB table cannot be added, dropped or moved, or NOT NULL dropped, as metadata.
 pub(crate) const INSTANT_BLOCKERS: &[Rule<()>] = &[
     rule(
-        "instant-fulltext",
+        reason_code::INSTANT_FULLTEXT,
         &[Fulltext, ChangesStoredColumns],
         (),
         "The table has a FULLTEXT key, so its columns are not added, dropped or moved instantly.",
         "M; S: handler0alter.cc, MDEV-17459",
     ),
     rule(
-        "instant-indexed-virtual",
+        reason_code::INSTANT_INDEXED_VIRTUAL,
         &[IndexedVirtual, ChangesStoredColumns],
         (),
         "The table has a key on a virtual column, so its columns are not added, dropped or moved instantly.",
         "M; S: handler0alter.cc, MDEV-17468",
     ),
     rule(
-        "instant-compressed",
+        reason_code::INSTANT_COMPRESSED,
         &[Compressed],
         (),
         "The table is ROW_FORMAT=COMPRESSED, so no column changes instantly.",

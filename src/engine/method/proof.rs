@@ -6,6 +6,7 @@ use crate::cluster::{ClusterError, Rows};
 use crate::engine::context::Context;
 use crate::plan::LateCheck;
 use crate::run::{Fault, FaultKind};
+use crate::server_error;
 
 /// How long one question to all rows may take. As long as it takes, in effect: hours of copying hang on it.
 pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -53,7 +54,7 @@ pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> R
     let mut tries = 1;
     let rows = loop {
         match session.ask(sql, PROVE_WITHIN).await {
-            Err(error) if error.code() == Some(1213) && tries < TRIES => tries += 1,
+            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK) && tries < TRIES => tries += 1,
             answer => break answer?,
         }
     };

@@ -21,6 +21,7 @@ use crate::event::Event;
 use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG, PlannedStatement};
 use crate::run::{Answer, Begun, Direction};
+use crate::server_error;
 use crate::sql::without_secrets;
 
 /// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
@@ -31,8 +32,6 @@ const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 const PROOF_POLL: Duration = Duration::from_millis(2);
 /// How often progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
-/// ER_LOCK_WAIT_TIMEOUT.
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 /// What one look at a held statement shows.
 enum Held {
@@ -219,7 +218,7 @@ impl Rsu {
                 });
                 Ok(Begun::Ended)
             }
-            Err(error) if error.code() == Some(LOCK_WAIT_TIMEOUT) => {
+            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
                 let text = format!("On node {}, something holds the table: {error}", cx.name(node));
                 Ok(Begun::Stopped(failed_by(&error, text)))
             }
@@ -294,7 +293,7 @@ impl Rsu {
             Ok(_) => Answer::Done,
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Err(_) if stop.is_asked.get() => Answer::Cancelled,
-            Err(error) if error.code() == Some(LOCK_WAIT_TIMEOUT) => {
+            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
                 let who = who_holds(cx, node).await;
                 let text = format!("On node {name}, something holds the table: {error}{who}");
                 cx.report(Event::Retry { node: name, statement, text: text.clone() });
@@ -496,7 +495,7 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
         if info.is_some_and(|info| texts.iter().any(|text| shows(&info, text))) {
             match observer.query_all(&format!("KILL QUERY {id}")).await {
                 Ok(_) => {}
-                Err(error) if error.code() == Some(1094) => {}
+                Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => {}
                 Err(error) => return Err(error),
             }
         }

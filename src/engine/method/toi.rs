@@ -12,6 +12,7 @@ use crate::engine::migration_session::{MigrationSession, NOT_KEPT};
 use crate::engine::triggers;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::server_error;
 use crate::sql::without_secrets;
 
 /// How often a node's progress is reported.
@@ -26,7 +27,8 @@ const OUT_OF_SERVICE: Duration = Duration::from_secs(30);
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: the server would need a more expensive ALGORITHM than the one that
 /// was asked for.
-const TOO_EXPENSIVE: [u16; 2] = [1845, 1846];
+const TOO_EXPENSIVE: [u16; 2] =
+    [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
 /// An inverse that works on rows is not sent to all nodes at once.
 fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {

@@ -33,7 +33,8 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Lane, Lock, Reply};
-use crate::event::{Event, EventSink};
+use crate::engine::Listener;
+use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::{DATA_LOSS, Grant, LOCK_RELEASED, Method, Override, Plan, Strategy, When};
@@ -147,7 +148,7 @@ impl<'a> Migration<'a> {
         terms: Terms,
         title: &str,
         wait: Duration,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Self, Failure> {
         let deadline = Instant::now() + wait;
@@ -186,6 +187,7 @@ impl<'a> Migration<'a> {
             title: title.to_owned(),
             ..Board::default()
         };
+        sink.recorder().has_begun();
         send(&settings.notify, &message(News::Started, &board, title));
         let mut migration =
             Self { writer: Some(writer), board, repeats, anew, ..Self::service(connector, settings, terms) };
@@ -268,7 +270,7 @@ impl<'a> Migration<'a> {
         &mut self,
         change: &Change,
         endpoint: &Endpoint,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Reply {
         if let Some(why) = &self.halted {
@@ -288,7 +290,7 @@ impl<'a> Migration<'a> {
         &mut self,
         change: &Change,
         endpoint: &Endpoint,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
@@ -368,7 +370,7 @@ impl<'a> Migration<'a> {
         &mut self,
         change: &Change,
         endpoint: &Endpoint,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
@@ -437,7 +439,7 @@ impl<'a> Migration<'a> {
         change: &Change,
         endpoint: &Endpoint,
         request: ToolRequest,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
@@ -494,7 +496,7 @@ impl<'a> Migration<'a> {
     }
 
     /// An earlier command has completed this very statement, and ended before the tool could note it.
-    fn done_before(&mut self, place: usize, sink: &mut dyn EventSink) -> Reply {
+    fn done_before(&mut self, place: usize, sink: &mut dyn Listener) -> Reply {
         self.repeats.pass(place);
         let text = "An earlier command has completed this statement, and did not come to its end. It is not run again."
             .to_owned();
@@ -609,7 +611,7 @@ async fn finish(
     connector: &Connector,
     settings: &Settings,
     run: &RunRow,
-    sink: &mut dyn EventSink,
+    sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<(), Failure> {
     let text = format!("An earlier command was cut off in run {}, which is finished first.", run.id);

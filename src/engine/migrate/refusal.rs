@@ -5,7 +5,9 @@ use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, PlannedStatement, shell_word};
+use crate::reason_code;
 use crate::run::Ending;
+use crate::server_error;
 use crate::sql::{Dialect, may_hold_secret};
 
 /// The longest text that clients keep of an error, with room to spare.
@@ -18,7 +20,6 @@ type Number = (u16, &'static str);
 const NOT_SO: Number = (1845, "0A000");
 /// ER_LOCK_WAIT_TIMEOUT: not now.
 const NOT_NOW: Number = (1205, "HY000");
-/// ER_TABLEACCESS_DENIED_ERROR.
 pub(super) const NOT_ALLOWED: Number = (1142, "42000");
 const DUPLICATE: Number = (1062, "23000");
 const ORPHAN: Number = (1452, "23000");
@@ -62,7 +63,7 @@ impl ClientError {
 
 /// Why the plan says that a server refuses the statement, where it does.
 pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
-    const BY_THE_SERVER: &[&str] = &["does-not-fit", "syntax", "refused-by-server"];
+    const BY_THE_SERVER: &[&str] = &[reason_code::DOES_NOT_FIT, reason_code::SYNTAX, reason_code::REFUSED_BY_SERVER];
     plan.refused()
         .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))
 }
@@ -89,12 +90,12 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
     match &tree.body {
         // Children hold its rows.
         Body::Drop(_) if tree.kind == K::DropTable && !statement.destroys.is_empty() => {
-            Some(ErrorSource::Nobody((1451, "23000")))
+            Some(ErrorSource::Nobody((server_error::ROW_IS_REFERENCED_2, "23000")))
         }
-        _ if tree.kind == K::DropDatabase => Some(ErrorSource::Nobody((1008, "HY000"))),
+        _ if tree.kind == K::DropDatabase => Some(ErrorSource::Nobody((server_error::DB_DROP_EXISTS, "HY000"))),
         _ if !statement.destroys.is_empty() => None,
         // With an algorithm the server says that it needs another one.
-        Body::AlterTable(_) if refers => Some(ErrorSource::Nobody((1005, "HY000"))),
+        Body::AlterTable(_) if refers => Some(ErrorSource::Nobody((server_error::CANT_CREATE_TABLE, "HY000"))),
         Body::AlterTable(alter) if alter.algorithm.is_none() => with_algorithm(alter.append?),
         Body::CreateIndex(index) if index.algorithm.is_none() && !index.or_replace => with_algorithm(index.append),
         Body::CreateTable(create) if !create.or_replace && create.source.is_none() => as_it_is(),

@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 
 use super::follow::follow;
 use super::method::pt_osc;
-use super::recorder::waits_for;
 use super::twin;
 use crate::cluster::{ClusterError, Connector, Session, facts, quote_name};
 use crate::config::{Node, Settings};
@@ -102,7 +101,7 @@ async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Du
         if begun.elapsed() >= patience {
             break;
         }
-        waits_for("waiting for the nodes to catch up");
+        connector.waits_for("waiting for the nodes to catch up");
     }
 }
 
@@ -135,7 +134,7 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     if let Some(unqualified) = &named.unqualified {
         return Err(without_database(connector, &cluster, unqualified).await);
     }
-    waits_for("reading the tables concerned");
+    connector.waits_for("reading the tables concerned");
     let mut seen = tables::look(connector, &named, &profile, database).await;
     // Rows and privileges are looked at later: they stand in the way of the parts as of the whole.
     let situation = Situation {
@@ -158,7 +157,7 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     if drafts.is_empty() {
         return Err(nothing_to_do(&texts, request.way, left_out));
     }
-    waits_for("checking the syntax on a server");
+    connector.waits_for("checking the syntax on a server");
     let unreadable = syntax::check(connector, node, &drafts).await.map_err(unseen)?;
     let again = |catalog: &mut Catalog| read(catalog).map(|drafts| drafts.statements);
     let known = (&seen.before, &seen.sizes);
@@ -262,7 +261,7 @@ impl ClusterState {
     /// # Errors
     /// No node answers (exit 4).
     async fn look(connector: &Connector, settings: &Settings, patience: Duration) -> Result<Self, Failure> {
-        waits_for("looking at the nodes");
+        connector.waits_for("looking at the nodes");
         let clean = twin::clean(connector);
         let (nodes, rates, ()) =
             tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
@@ -345,7 +344,7 @@ async fn decided(
     clients::place(connector, settings, &nodes, &mut plan).await;
     plan.seal(parts);
     let tables: Vec<TableName> = named.tables.into_iter().collect();
-    waits_for("checking what must hold before a change");
+    connector.waits_for("checking what must hold before a change");
     let mut findings = checked(choices.stage, connector, settings, &plan, &nodes, (&tables, seen.sizes)).await?;
     findings.extend(seen.findings);
     findings.extend(clients::findings(connector, settings, &plan).await);
@@ -503,7 +502,8 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
     // Whichever change it is may have to roll.
     for name in &names {
         let leaves = CheckInput { leaving: Some(name), ..input };
-        let of_a_roll = check::run(Stage::BeforeNode, &leaves).into_iter().filter(|finding| finding.check == "quorum");
+        let of_a_roll =
+            check::run(Stage::BeforeNode, &leaves).into_iter().filter(|finding| finding.check == check::QUORUM);
         findings.extend(of_a_roll.map(|finding| Finding { verdict: finding.verdict.min(Verdict::Warned), ..finding }));
     }
     findings.retain(|finding| finding.verdict > Verdict::Limited);
@@ -558,7 +558,7 @@ async fn asked(
 ) -> (BTreeMap<usize, Vec<Reason>>, BTreeMap<usize, Reason>) {
     let (mut obstacles, mut misfits) = (BTreeMap::new(), BTreeMap::new());
     for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
-        waits_for(format!("checking whether statement {} can run on the rows", draft.index));
+        connector.waits_for(format!("checking whether statement {} can run on the rows", draft.index));
         let (found, misfit) = rows::ask(connector, node, draft, choices).await;
         if !found.is_empty() {
             obstacles.insert(draft.index, found);

@@ -10,7 +10,6 @@ use crate::cluster::{ClusterError, Connector, Node, Session, programs, quote_nam
 use crate::ddl::Reason;
 use crate::ddl::ast::{BaseType, Kind};
 use crate::ddl::model::{Column, Lookup, Table};
-use crate::engine::recorder::waits_for;
 use crate::engine::uses::known;
 use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
 use crate::plan::{
@@ -129,7 +128,7 @@ fn taken_over(draft: &Draft, schema: &SchemaSoFar) -> Vec<TableName> {
 
 /// Why the nodes are not known to hold the same rows in a table.
 async fn differences(connector: &Connector, name: &TableName, table: &Table, choices: &Choices<'_>) -> Option<Reason> {
-    waits_for(format!("comparing the rows of {name} on all nodes"));
+    connector.waits_for(format!("comparing the rows of {name} on all nodes"));
     let sql = checksum(name, table);
     let ask = async |session: &mut Session| session.ask(&sql, choices.check_timeout).await?.scalar::<String>();
     let mut sums: BTreeMap<String, Vec<&str>> = BTreeMap::new();

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::super::play::{PlayResults, play};
-use super::super::recorder::waits_for;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::ddl::Reason;
 use crate::ddl::model::{Catalog, Table};
@@ -35,7 +34,7 @@ pub async fn played(
         let advice = "The rules alone say what the server will do; without --read-only it is asked.";
         return Ok((drafts, BTreeMap::new(), Some(finding(saw, advice))));
     }
-    waits_for("trying the statements on empty copies of their tables");
+    connector.waits_for("trying the statements on empty copies of their tables");
     let mut corrected = before.clone();
     let mut others: BTreeMap<String, String> = BTreeMap::new();
     let mut shown = PlayResults::new();

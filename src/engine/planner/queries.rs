@@ -7,9 +7,11 @@ use crate::ddl::Reason;
 use crate::engine::uses::{Digests, digests, known, needles};
 use crate::plan::{Draft, taken};
 use crate::queries::{Finder, MatchingQuery, Thing, Use, Wanted};
+use crate::reason_code;
 
 /// Conditions of a roll that say what no query may use meanwhile.
-const UNUSED: &[&str] = &["dropped-column-unused", "new-column-unused", "renamed-column-unused"];
+const UNUSED: &[&str] =
+    &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
 
 /// So many queries are named with a statement.
 const MOST: usize = 3;

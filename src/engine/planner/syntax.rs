@@ -9,6 +9,7 @@ use crate::config::Node;
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::plan::{Draft, Part};
+use crate::reason_code;
 use crate::sql::hex_text;
 
 /// What the parser says of a text, whatever tables there are: a syntax error, an unknown data type, character set,
@@ -111,7 +112,7 @@ fn syntax_error(draft: &Draft, message: &str) -> Reason {
     // The first sentence says what is wrong; what follows it repeats the text.
     let says = message.split("; check the manual").next().unwrap_or(message).trim_end_matches('.');
     let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.file);
-    Reason::new("refused-by-server", text)
+    Reason::new(reason_code::REFUSED_BY_SERVER, text)
 }
 
 /// The file's line and column, both 1-based, for `.. near 'TEXT' at line N`, where N counts from the statement's first

@@ -27,6 +27,7 @@ use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::engine::Listener;
 use crate::engine::active_run::ActiveRun;
 use crate::engine::journal_writer::JournalWriter;
 use crate::engine::open::{open_run, refuse_open};
@@ -72,12 +73,11 @@ pub struct Upgrader<'a> {
 }
 
 impl<'a> Upgrader<'a> {
-    /// Reads the commands and finds the nodes. Nothing is changed.
+    /// Reads the commands. Nothing is changed.
     ///
     /// # Errors
-    /// When the configuration cannot be used (exit 2), or nodes cannot be found (exit 4).
-    pub async fn open(settings: &'a Settings) -> Result<Self, Failure> {
-        let connector = Connector::open(settings).await?;
+    /// When the configuration cannot be used (exit 2).
+    pub fn new(settings: &'a Settings, connector: Connector) -> Result<Self, Failure> {
         let hosts = Hosts::new(settings, connector.nodes())?;
         let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
         Ok(Self { settings, connector, fleet, hosts })
@@ -130,7 +130,7 @@ impl<'a> Upgrader<'a> {
     pub async fn run(
         mut self,
         options: &Options,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         agree: impl FnOnce(&UpgradePlan, &str) -> Result<(), Failure>,
     ) -> Result<String, Failure> {
         let takes_back = |open: &OpenRun| options.rollback && open.kind == RunKind::Upgrade;
@@ -178,7 +178,7 @@ impl<'a> Upgrader<'a> {
     pub async fn resume(
         mut self,
         options: &Options,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
         agree: impl FnOnce(&str, &str) -> Result<(), Failure>,
     ) -> Result<String, Failure> {
         if let Some(found) = JournalWriter::look(&self.connector, self.settings, RunKind::Upgrade).await? {
@@ -228,7 +228,7 @@ impl<'a> Upgrader<'a> {
         record: Vec<Entry>,
         machine: Machine,
         options: &Options,
-        sink: &mut dyn EventSink,
+        sink: &mut dyn Listener,
     ) -> Result<String, Failure> {
         self.hosts.set_version(&plan.target.text);
         let nodes = glance_all(&self.connector).await;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::cluster::{ClusterError, Connector, Session};
+use crate::server_error;
 
 /// What is compared: the name of the object first, then everything that must agree. System schemas are left out,
 /// for a version step may change them; what users keep in `mysql` follows below.
@@ -81,7 +82,9 @@ async fn read_session(session: &mut Session) -> Result<Fingerprints, ClusterErro
         match add(&mut hashes, session, "rows of", &sql).await {
             Ok(()) => {}
             // No such table in this version, or no privilege for it.
-            Err(error) if error.is_denied() || matches!(error.code(), Some(1146 | 1356)) => {}
+            Err(error)
+                if error.is_denied()
+                    || matches!(error.code(), Some(server_error::NO_SUCH_TABLE | server_error::VIEW_INVALID)) => {}
             Err(error) => return Err(error),
         }
     }

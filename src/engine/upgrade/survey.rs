@@ -13,7 +13,6 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
-use crate::engine::recorder::waits_for;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
@@ -37,7 +36,7 @@ pub(super) struct Survey {
 
 /// Looks at everything at once. Nothing is changed.
 pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &Fleet, hosts: &Hosts) -> Survey {
-    waits_for("looking at the nodes, their hosts and the load balancers");
+    connector.waits_for("looking at the nodes, their hosts and the load balancers");
     let (nodes, configured, runs, open_run) = tokio::join!(
         rated(connector),
         observe::configured(connector),

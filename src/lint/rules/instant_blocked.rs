@@ -3,6 +3,7 @@
 use crate::ddl::Moves;
 use crate::ddl::ast::Operation;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
+use crate::reason_code;
 
 pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severity::Error)
     .needs_context()
@@ -10,7 +11,8 @@ pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severit
     .check(check);
 
 /// The reasons of the classification that lie in the table and not in the statement.
-const IN_THE_TABLE: &[&str] = &["instant-fulltext", "instant-indexed-virtual", "instant-compressed"];
+const IN_THE_TABLE: &[&str] =
+    &[reason_code::INSTANT_FULLTEXT, reason_code::INSTANT_INDEXED_VIRTUAL, reason_code::INSTANT_COMPRESSED];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter) in file.alters() {

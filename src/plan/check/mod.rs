@@ -35,6 +35,7 @@ pub(crate) use balancer::NO_BALANCER;
 pub(crate) use binlog::NOT_IN_BINLOG;
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
+pub(crate) use quorum::QUORUM;
 use serde::{Deserialize, Serialize};
 
 use super::facts::{CopyFacts, NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};

@@ -3,8 +3,10 @@
 use super::{ALWAYS, Check, CheckInput, Look, Notes};
 use crate::plan::stays_primary;
 
+pub(crate) const QUORUM: &str = "quorum";
+
 pub(super) const CHECK: Check = Check {
-    name: "quorum",
+    name: QUORUM,
     holds: "The cluster keeps quorum with one node out of service.",
     stages: ALWAYS,
     look: Look::Plan(look),

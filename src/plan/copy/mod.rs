@@ -20,6 +20,7 @@ pub(super) use values::irregular_values;
 use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason, ServerProfile};
+use crate::reason_code;
 use crate::sql::quote_name as quote;
 
 /// The tool's name, as it is looked for in PATH.
@@ -106,7 +107,10 @@ pub(crate) fn table_copy(
                 object("copy-values", &why);
             }
         }
-        _ => object("missing-fact", "The table's definition is not known, so at worst it has no key to copy it by."),
+        _ => object(
+            reason_code::MISSING_FACT,
+            "The table's definition is not known, so at worst it has no key to copy it by.",
+        ),
     }
     if !objections.is_empty() {
         return Some(Err(objections));

@@ -4,6 +4,7 @@ use super::source::Source;
 use super::{DataCheck, nulls, rows_where};
 use crate::ddl::conversion::{is_bytes, is_name, is_text, is_wide, literal, member_places, no_timestamp};
 use crate::ddl::model::{BaseType, Column, ColumnType};
+use crate::reason_code;
 use crate::sql::quote_name;
 
 /// The questions of a column that is there before and after; `source` is its table before.
@@ -20,7 +21,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     {
         let text = counted(&old.data_type, &new.data_type, &quoted);
         ask(
-            "too-long",
+            reason_code::TOO_LONG,
             format!("values of `{name}` over {characters} characters"),
             format!("CHAR_LENGTH({text}) > {characters}"),
         );
@@ -34,17 +35,21 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             Some(charset) if new.data_type.base.is_text() => format!("CONVERT({quoted} USING {charset})"),
             _ => quoted.clone(),
         };
-        ask("too-long", format!("values of `{name}` over {bytes} bytes"), format!("LENGTH({stored}) > {bytes}"));
+        ask(
+            reason_code::TOO_LONG,
+            format!("values of `{name}` over {bytes} bytes"),
+            format!("LENGTH({stored}) > {bytes}"),
+        );
     }
     if let Some((what, condition)) = out_of_range(&old.data_type, &new.data_type, &quoted).filter(|_| !is_packed) {
         let junk = no_number(&old.data_type, &new.data_type, &quoted);
         let condition = junk.map_or(condition.clone(), |junk| format!("{condition} OR {junk}"));
-        ask("out-of-range", format!("values of `{name}` {what}"), condition);
+        ask(reason_code::OUT_OF_RANGE, format!("values of `{name}` {what}"), condition);
     }
     if let Some(charset) = narrower_charset(&old.data_type, &new.data_type) {
         // What the new character set does not have becomes `?`, so it does not survive the way there and back.
         ask(
-            "invalid-characters",
+            reason_code::INVALID_CHARACTERS,
             format!("values of `{name}` that {charset} cannot hold"),
             format!(
                 "BINARY CONVERT(CONVERT({quoted} USING {charset}) USING utf8mb4) <> BINARY CONVERT({quoted} USING utf8mb4)"
@@ -74,11 +79,17 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             true => format!("values of `{name}`, which the server cannot convert to this character set"),
             false => format!("values of `{name}` that are no longer members"),
         };
-        ask("members-in-use", what, condition);
+        ask(reason_code::MEMBERS_IN_USE, what, condition);
     }
     if let Some((what, condition)) = invalid(&old.data_type, &new.data_type, &quoted) {
-        let found =
-            rows_where(&source, "invalid-values", format!("values of `{name}` {what}"), &[name], true, &condition);
+        let found = rows_where(
+            &source,
+            reason_code::INVALID_VALUES,
+            format!("values of `{name}` {what}"),
+            &[name],
+            true,
+            &condition,
+        );
         // The session's time zone decides on the range of a TIMESTAMP, and its `sql_mode` on what is a date.
         checks.push(DataCheck { as_written: found.blind.is_none(), ..found });
     }
@@ -148,10 +159,14 @@ fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, 
 pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(&'static str, String, String)> {
     if let Some(characters) = longest_text(data_type) {
         let condition = format!("CHAR_LENGTH({value}) > {characters}");
-        return Some(("too-long", format!("over {characters} characters"), condition));
+        return Some((reason_code::TOO_LONG, format!("over {characters} characters"), condition));
     }
     let (low, high) = integers(data_type)?;
-    Some(("out-of-range", format!("outside {low} to {high}"), format!("{value} < {low} OR {value} > {high}")))
+    Some((
+        reason_code::OUT_OF_RANGE,
+        format!("outside {low} to {high}"),
+        format!("{value} < {low} OR {value} > {high}"),
+    ))
 }
 
 /// The most characters that a text type takes whose limit is in characters.

@@ -23,6 +23,7 @@ use crate::ddl::ast::{
 };
 use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
 use crate::plan::beyond_reading;
+use crate::reason_code;
 use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
 /// How many rows that stand in the way are shown.
@@ -71,11 +72,13 @@ impl DataCheck {
         // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
         match self.code {
-            "too-long" | "out-of-range" | "invalid-characters" | "invalid-values" | "members-in-use" => {
-                ignore || !strict
-            }
-            "duplicates" => ignore && ordered,
-            "violations" => ignore,
+            reason_code::TOO_LONG
+            | reason_code::OUT_OF_RANGE
+            | reason_code::INVALID_CHARACTERS
+            | reason_code::INVALID_VALUES
+            | reason_code::MEMBERS_IN_USE => ignore || !strict,
+            reason_code::DUPLICATES => ignore && ordered,
+            reason_code::VIOLATIONS => ignore,
             _ => false,
         }
     }
@@ -118,7 +121,14 @@ pub fn data_checks(
                 if is_json(after, new.id) && !is_json(before, new.id) {
                     let (name, what) = (old.name.as_str(), format!("values of `{}` that are no JSON", old.name));
                     let condition = format!("NOT JSON_VALID({})", quote(name));
-                    checks.push(rows_where(&at(Some(before)), "violations", what, &[name], false, &condition));
+                    checks.push(rows_where(
+                        &at(Some(before)),
+                        reason_code::VIOLATIONS,
+                        what,
+                        &[name],
+                        false,
+                        &condition,
+                    ));
                 }
             }
         }
@@ -174,7 +184,7 @@ fn rows_where(
 
 fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
     let what = format!("rows in which `{column}` is NULL");
-    rows_where(source, "nulls", what, &[column], false, &format!("{} IS NULL", quote(column)))
+    rows_where(source, reason_code::NULLS, what, &[column], false, &format!("{} IS NULL", quote(column)))
 }
 
 /// What the clauses of one statement ask. They name columns as the statement leaves them.
@@ -218,7 +228,7 @@ impl Questions<'_> {
         let source =
             Source { rows: &other.rows, name: &table.name.value, table: other.table.as_deref(), distinct: false };
         let what = format!("rows of `{}` that do not belong into partition `{}`", table.name.value, partition.value);
-        Some(rows_where(&source, "violations", what, &columns, false, &condition))
+        Some(rows_where(&source, reason_code::VIOLATIONS, what, &columns, false, &condition))
     }
 
     /// Keys and checks in a column's definition.
@@ -338,14 +348,14 @@ impl Questions<'_> {
         let what = format!("rows that agree in {columns}");
         let relation = match after.relation(names) {
             Ok(relation) => relation,
-            Err(why) => return Some(after.blind("duplicates", what, why)),
+            Err(why) => return Some(after.blind(reason_code::DUPLICATES, what, why)),
         };
         let no_nulls: Vec<String> = names.iter().map(|name| format!("{} IS NOT NULL", quote(name))).collect();
         let all = format!(
             "SELECT {columns}, COUNT(*) AS `rows` FROM {relation} WHERE {} GROUP BY {columns} HAVING COUNT(*) > 1",
             no_nulls.join(" AND ")
         );
-        Some(DataCheck { code: "duplicates", what, all, blind: None, as_written: false, shows_keys: true })
+        Some(DataCheck { code: reason_code::DUPLICATES, what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     /// Rows whose parent is not there. Where the parent's columns were left out, they are those of the same names
@@ -382,12 +392,12 @@ impl Questions<'_> {
         };
         let (child, has_parent) = match child.and_then(|child| Ok((child, has_parent?))) {
             Ok(found) => found,
-            Err(why) => return Some(self.after.blind("orphans", what, why)),
+            Err(why) => return Some(self.after.blind(reason_code::ORPHANS, what, why)),
         };
         let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
         let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
         let all = format!("SELECT {} FROM {child} WHERE {}{has_parent}", shown.join(", "), set.join(" AND "));
-        Some(DataCheck { code: "orphans", what, all, blind: None, as_written: false, shows_keys: true })
+        Some(DataCheck { code: reason_code::ORPHANS, what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     fn violators(&self, check: &CheckDef) -> DataCheck {
@@ -395,7 +405,8 @@ impl Questions<'_> {
         let names = self.read_by(&check.expr);
         let what = format!("rows that violate CHECK ({expression})");
         // A check is satisfied by TRUE and by NULL.
-        let found = rows_where(&self.after, "violations", what, &names, false, &format!("NOT ({expression})"));
+        let found =
+            rows_where(&self.after, reason_code::VIOLATIONS, what, &names, false, &format!("NOT ({expression})"));
         DataCheck { as_written: found.blind.is_none(), ..found }
     }
 }

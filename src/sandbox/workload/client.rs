@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::record::{Kind, Sample};
 use super::{Profile, Shared};
+use crate::server_error;
 
 /// How long a client waits before it tries again after a failed login.
 const AFTER_A_FAILED_LOGIN: Duration = Duration::from_millis(50);
@@ -158,7 +159,7 @@ impl Client<'_> {
         let (delivery, error) = match outcome {
             Ok(Ok(())) => (Delivery::Ok, None),
             // COMMIT itself failed (ER_ERROR_DURING_COMMIT): the node had lost the others, and they may have the transaction.
-            Ok(Err(mysql_async::Error::Server(error))) if error.code == 1180 => {
+            Ok(Err(mysql_async::Error::Server(error))) if error.code == server_error::ERROR_DURING_COMMIT => {
                 (Delivery::Broken, Some(describe(&mysql_async::Error::Server(error))))
             }
             Ok(Err(error @ mysql_async::Error::Server(_))) => (Delivery::Refused, Some(describe(&error))),

@@ -20,7 +20,6 @@ use super::proof::{ask_all_rows, not_begun, rows_in_the_way};
 use super::toi;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::{Settings, Table};
-use crate::engine::clients::DENIED;
 use crate::engine::context::{Context, failed, failed_by};
 use crate::engine::migration_session::NOT_KEPT;
 use crate::engine::nodes::Nodes;
@@ -28,6 +27,7 @@ use crate::engine::{binlog, triggers};
 use crate::event::Event;
 use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode, shell_word};
 use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::server_error;
 use crate::sql::without_secrets;
 use tool::{Output, Tool};
 use traces::{Names, Traces, traces};
@@ -418,7 +418,7 @@ async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>
             for thread in &it.sessions {
                 match cx.nodes.connector.kill_connection(&cx.nodes.all[node], *thread).await {
                     // Also one that is in the middle of a statement in TOI.
-                    Err(error) if error.code() == Some(DENIED) => denied = Some(error),
+                    Err(error) if error.code() == Some(server_error::KILL_DENIED_ERROR) => denied = Some(error),
                     other => other?,
                 }
             }

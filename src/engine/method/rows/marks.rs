@@ -2,6 +2,7 @@
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::context::Context;
+use crate::server_error;
 use crate::sql::hex_text;
 
 const COLUMNS: &str = "run varchar(40) NOT NULL, unit int unsigned NOT NULL, done tinyint NOT NULL, upto text, last text, \
@@ -64,14 +65,12 @@ impl Marks {
 
     /// Writes the first mark. `last` is the last key of today, where there are parts.
     pub(super) async fn begin(&self, session: &mut Session, last: Option<&[String]>) -> Result<(), ClusterError> {
-        /// ER_DUP_ENTRY.
-        const THERE: u16 = 1062;
         let (Self { table, run, unit }, last) = (self, json(last));
         let sql = format!(
             "INSERT INTO {table} (run, unit, done, last, began, changed) VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
         );
         match session.query(&sql).await {
-            Err(error) if error.code() == Some(THERE) => Err(moved(session)),
+            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => Err(moved(session)),
             written => written.map(drop),
         }
     }

@@ -29,6 +29,7 @@ use crate::event::Event;
 use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::queries::{UpdateShape, change};
 use crate::run::{Answer, Fault};
+use crate::server_error;
 use crate::sql::without_secrets;
 
 /// How often a transaction is tried that loses against clients.
@@ -40,7 +41,10 @@ const FEW: u64 = ONE_TRANSACTION / 10;
 
 /// A client's transaction has won, by certification or under `innodb_snapshot_isolation`, or a lock was not had in time.
 fn lost(error: &ClusterError) -> bool {
-    matches!(error.code(), Some(1020 | 1205 | 1213))
+    matches!(
+        error.code(),
+        Some(server_error::CHECKREAD | server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK)
+    )
 }
 
 /// The transaction has written more rows than `wsrep_max_ws_rows` allows. Triggers count, so only the server knows how many fit.
