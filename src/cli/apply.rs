@@ -207,7 +207,7 @@ pub(super) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
     for statement in plan.refused() {
         let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
         let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
-        let place = format!("Statement {} ({}:{})", statement.index, statement.file, statement.line);
+        let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
         failure = failure.hint(format!("{place}: {}", why.join(" ")));
         for alternative in &statement.alternatives {
             failure = failure.hint(alternative.text.clone());

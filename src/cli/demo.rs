@@ -242,7 +242,7 @@ impl Measured {
         let statements = self.plan.statements.iter().filter(|statement| lap.statements.contains(&statement.index));
         let (texts, reasons): (Vec<String>, Vec<String>) = statements
             .map(|statement| {
-                let text = statement.sql.split_whitespace().collect::<Vec<_>>().join(" ");
+                let text = statement.source.sql.split_whitespace().collect::<Vec<_>>().join(" ");
                 (text, statement.reasons.first().map(|reason| reason.text.clone()).unwrap_or_default())
             })
             .unzip();

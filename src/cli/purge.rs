@@ -99,7 +99,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
     (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
     let mut planned = planner::plan(&connector, &settings, &request).await?;
     // What cannot go today holds up nothing else.
-    let mut refused: Vec<String> = planned.plan.refused().map(|statement| statement.file.clone()).collect();
+    let mut refused: Vec<String> = planned.plan.refused().map(|statement| statement.source.file.clone()).collect();
     refused.dedup();
     if !refused.is_empty() && refused.len() < request.texts.len() && args.names.is_empty() {
         for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {

@@ -114,10 +114,10 @@ impl<'a> Context<'a> {
             return None;
         }
         let mut before = String::new();
-        if let Some(database) = &statement.database {
+        if let Some(database) = &statement.source.database {
             before.push_str(&format!("; USE {}", quote_name(database)));
         }
-        for set in &statement.session {
+        for set in &statement.source.session {
             // A comment may end the line.
             before.push_str(&format!("\n; {}\n; {AS_SENT}", set.trim().trim_end_matches(';')));
         }

@@ -144,7 +144,8 @@ fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize)
 /// Finds out what must be in the journal before an action: what to put back, and which GTIDs it uses.
 async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Answer> {
     let Executor { cx, turns, .. } = executor;
-    let is_of_trigger = || cx.plan.statements_of(state.pass).iter().any(|statement| statement.kind.is_of_trigger());
+    let is_of_trigger =
+        || cx.plan.statements_of(state.pass).iter().any(|statement| statement.effect.kind.is_of_trigger());
     match *action {
         Action::Drain { node } => turns.remember(cx, node).await.map_err(Answer::Failed),
         Action::HandBack { node } => turns.remember_stand_in(cx, node).await.map_err(Answer::Failed),

@@ -52,11 +52,11 @@ pub(super) fn objects(statements: &[&PlannedStatement]) -> Objects {
             passing.extend(copy.triggers().map(|trigger| (copy.database.clone(), trigger)));
         }
         hiding.extend(statement.new_column.iter().map(|change| change.table.clone()));
-        users |= is_on_users(statement.kind);
-        wide |= statement.reaches_others;
-        databases.extend(statement.table().map(|table| table.database).or_else(|| statement.database.clone()));
-        databases.extend(statement.names.iter().map(|name| name.database.clone()));
-        for table in statement.table().iter().chain(&statement.tables) {
+        users |= is_on_users(statement.effect.kind);
+        wide |= statement.idempotence.reaches_others;
+        databases.extend(statement.table().map(|table| table.database).or_else(|| statement.source.database.clone()));
+        databases.extend(statement.effect.names.iter().map(|name| name.database.clone()));
+        for table in statement.table().iter().chain(&statement.effect.tables) {
             if !tables.contains(table) {
                 tables.push(table.clone());
             }
@@ -68,8 +68,8 @@ pub(super) fn objects(statements: &[&PlannedStatement]) -> Objects {
         if wide || tables.is_empty() { Scope::of_databases(databases) } else { Scope::of_tables(tables.clone()) };
     scope.users = users;
     // The table of a new trigger must be free, too.
-    let triggers = statements.iter().filter(|statement| statement.kind == Kind::CreateTrigger);
-    tables.extend(triggers.filter_map(|statement| statement.names.get(1).cloned()));
+    let triggers = statements.iter().filter(|statement| statement.effect.kind == Kind::CreateTrigger);
+    tables.extend(triggers.filter_map(|statement| statement.effect.names.get(1).cloned()));
     Objects { tables, scope, passing, hiding }
 }
 

@@ -21,19 +21,19 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     let first = pass.statements.iter().min().copied().unwrap_or_default();
     let (mut known, mut copied) = (BTreeMap::new(), BTreeSet::new());
     for statement in plan.statements.iter().filter(|statement| statement.index < first) {
-        for table in &statement.tables {
+        for table in &statement.effect.tables {
             known.remove(table);
         }
         // The tool gives constraints other names.
         if statement.method == Method::PtOsc {
-            copied.extend(&statement.tables);
+            copied.extend(&statement.effect.tables);
         }
-        for left in statement.leaves.iter().filter(|left| !copied.contains(&left.table)) {
+        for left in statement.rehearsal.leaves.iter().filter(|left| !copied.contains(&left.table)) {
             known.insert(left.table.clone(), (statement.index, left.definition.clone()));
         }
     }
     let own = plan.statements.iter().filter(|statement| pass.statements.contains(&statement.index));
-    let concerned: BTreeSet<&TableName> = own.flat_map(|statement| &statement.tables).collect();
+    let concerned: BTreeSet<&TableName> = own.flat_map(|statement| &statement.effect.tables).collect();
     known.retain(|table, _| concerned.contains(table));
     known
 }
@@ -116,18 +116,18 @@ async fn tried(
 ) -> Result<bool, ClusterError> {
     for statement in statements {
         // How the texts are read must be known.
-        if !statement.session.is_empty()
-            || method == Method::Toi && !is_played(statement.kind, &statement.execute, dialect)
+        if !statement.source.session.is_empty()
+            || method == Method::Toi && !is_played(statement.effect.kind, &statement.execute, dialect)
         {
             return Ok(false);
         }
-        for table in &statement.tables {
+        for table in &statement.effect.tables {
             twin.add(session, &table.database, false).await?;
             if twin.copy_one(session, table).await? == Likeness::None {
                 return Ok(false);
             }
         }
-        if let Some(scratch) = statement.database.as_ref().and_then(|name| twin.of(name)) {
+        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| twin.of(name)) {
             session.query(&format!("USE {}", quote_name(scratch))).await?;
         }
         let sql = twin.renamed(&statement.execute, dialect);

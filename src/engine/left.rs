@@ -105,11 +105,11 @@ fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
     let mut plan = Plan::deserialize(stored)?;
     for (at, statement) in plan.statements.iter_mut().enumerate() {
         if stored["statements"][at].get("reaches_others").is_none() {
-            let on_one_table = matches!(statement.kind, CreateTable | AlterTable | CreateIndex | DropIndex)
-                || matches!(statement.kind, OptimizeTable | AnalyzeTable | RepairTable | TruncateTable)
-                || matches!(statement.kind, CreateView | AlterView | CreateSequence | AlterSequence);
+            let on_one_table = matches!(statement.effect.kind, CreateTable | AlterTable | CreateIndex | DropIndex)
+                || matches!(statement.effect.kind, OptimizeTable | AnalyzeTable | RepairTable | TruncateTable)
+                || matches!(statement.effect.kind, CreateView | AlterView | CreateSequence | AlterSequence);
             let may_rename = statement.clauses().any(|clause| matches!(clause, "rename_table" | "rename" | "opaque"));
-            statement.reaches_others = !on_one_table || may_rename;
+            statement.idempotence.reaches_others = !on_one_table || may_rename;
         }
     }
     Ok(plan)

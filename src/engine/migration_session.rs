@@ -49,7 +49,7 @@ impl MigrationSession {
         let from = self.done;
         for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
             let is_new = statement.index > passed;
-            for step in statement.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
+            for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
                 self.step(step).await.map_err(|error| of_statement(error, statement))?;
             }
             self.done = statement.index;
@@ -122,7 +122,10 @@ pub(super) fn not_kept() -> ClusterError {
 /// The server's error, with the statement at which the migration stands.
 fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
     if let ClusterError::Server { message, .. } = &mut error {
-        *message = format!("{message} (at statement {}, {}:{})", statement.index, statement.file, statement.line);
+        *message = format!(
+            "{message} (at statement {}, {}:{})",
+            statement.index, statement.source.file, statement.source.line
+        );
     }
     error
 }

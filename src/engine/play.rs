@@ -95,8 +95,8 @@ impl Player {
         self.copy(session, drafts, tables).await?;
         let mut database = None;
         for draft in drafts {
-            if draft.database != database {
-                database.clone_from(&draft.database);
+            if draft.source.database != database {
+                database.clone_from(&draft.source.database);
                 if let Some(scratch) = database.as_ref().and_then(|name| self.twin.of(name)) {
                     server_only(session.query(&format!("USE {}", quote_name(scratch))).await)?;
                 }
@@ -109,11 +109,11 @@ impl Player {
             match draft.part {
                 Part::Session => self.set(session, draft).await?,
                 Part::Change if self.unlike.contains(&draft.index) => {}
-                Part::Change if is_played(draft.kind, &draft.sql, draft.dialect) => {
+                Part::Change if is_played(draft.effect.kind, &draft.source.sql, draft.dialect) => {
                     self.statement(session, draft).await?
                 }
-                Part::Change if changes_no_table(draft.kind) => {
-                    self.routines.extend(draft.object.as_ref().map(|name| name.to_lowercase()));
+                Part::Change if changes_no_table(draft.effect.kind) => {
+                    self.routines.extend(draft.effect.object.as_ref().map(|name| name.to_lowercase()));
                 }
                 Part::Change => {
                     self.read(session, draft).await?;
@@ -123,7 +123,7 @@ impl Player {
                 Part::LeftOut(_) => {}
                 // The plan refuses it, and goes on as if it had run.
                 Part::Foreign(_) => {
-                    let names: Vec<TableName> = draft.tables.iter().map(|name| self.fold(name)).collect();
+                    let names: Vec<TableName> = draft.effect.tables.iter().map(|name| self.fold(name)).collect();
                     self.unsure.extend(names);
                 }
             }
@@ -151,10 +151,10 @@ impl Player {
         wanted.extend(more);
         let mut databases: BTreeSet<String> = wanted.iter().map(|table| table.database.clone()).collect();
         for draft in drafts {
-            databases.extend(draft.database.clone());
-            databases.extend(self.twin.named(&draft.sql, draft.dialect).0);
+            databases.extend(draft.source.database.clone());
+            databases.extend(self.twin.named(&draft.source.sql, draft.dialect).0);
         }
-        let makes = drafts.iter().any(|draft| draft.kind == Kind::CreateDatabase);
+        let makes = drafts.iter().any(|draft| draft.effect.kind == Kind::CreateDatabase);
         for database in &databases {
             self.twin.add(session, database, makes).await?;
         }
@@ -176,10 +176,10 @@ impl Player {
             }
         }
         // DROP TRIGGER does not name the table. It comes with the trigger.
-        for draft in drafts.iter().filter(|draft| draft.kind == Kind::DropTrigger) {
-            let tree = parse(&draft.sql, draft.dialect);
+        for draft in drafts.iter().filter(|draft| draft.effect.kind == Kind::DropTrigger) {
+            let tree = parse(&draft.source.sql, draft.dialect);
             let Some(name) = tree.objects.first() else { continue };
-            let database = name.database_or(draft.database.as_deref()).unwrap_or_default();
+            let database = name.database_or(draft.source.database.as_deref()).unwrap_or_default();
             if !self.twin.copy_with_table(session, database, &name.name.value).await? {
                 self.unlike.insert(draft.index);
             }
@@ -197,8 +197,8 @@ impl Player {
 
     /// Follows what shapes the session. It decides how the texts after it are read.
     async fn set(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
-        if has_safe_engines(&draft.sql, draft.dialect) {
-            server_only(evaluate(session, &draft.sql, draft.dialect, draft.database.as_deref()).await)?;
+        if has_safe_engines(&draft.source.sql, draft.dialect) {
+            server_only(evaluate(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await)?;
             still_on_trial(session).await?;
         }
         self.mode = None;
@@ -217,17 +217,19 @@ impl Player {
     /// Has the server read the text of a statement that is not run, because it works on files of the real table.
     async fn read(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
         // A connection has a password, and the server logs what it reads.
-        if !matches!(draft.kind, Kind::AlterTable | Kind::CreateTable) || names(&draft.sql, &["CONNECTION"]) {
+        if !matches!(draft.effect.kind, Kind::AlterTable | Kind::CreateTable)
+            || names(&draft.source.sql, &["CONNECTION"])
+        {
             return Ok(());
         }
-        match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&draft.sql))).await {
+        match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&draft.source.sql))).await {
             Err(error) if error.code() == Some(server_error::PARSE_ERROR) => self.refused(session, draft, error).await,
             answer => server_only(answer),
         }
     }
 
     async fn statement(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
-        let sql = self.twin.renamed(&draft.sql, self.dialect);
+        let sql = self.twin.renamed(&draft.source.sql, self.dialect);
         match self.cheapest(session, draft, &sql).await {
             Ok(way) => {
                 let leaves = self.left(session, draft).await?;
@@ -277,12 +279,12 @@ impl Player {
     async fn left(&self, session: &mut Session, draft: &Draft) -> Result<Vec<(TableName, String)>, ClusterError> {
         use Kind as K;
         let mut left = Vec::new();
-        if !matches!(draft.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex)
+        if !matches!(draft.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex)
             || self.is_unsure(draft)
         {
             return Ok(left);
         }
-        for name in draft.tables.iter().filter(|name| !self.reworded.contains(&self.fold(name))) {
+        for name in draft.effect.tables.iter().filter(|name| !self.reworded.contains(&self.fold(name))) {
             match self.twin.shown(session, name).await {
                 Ok(create) => left.push((name.clone(), create)),
                 // It has another name now.
@@ -299,10 +301,10 @@ impl Player {
         const NAMES: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
         /// Longer ones have few tables and many values.
         const LONGEST: usize = 100_000;
-        if draft.kind != Kind::Dml || self.is_unsure(draft) || draft.sql.len() > LONGEST {
+        if draft.effect.kind != Kind::Dml || self.is_unsure(draft) || draft.source.sql.len() > LONGEST {
             return Ok(());
         }
-        let sql = format!("EXPLAIN {}", self.twin.renamed(&draft.sql, self.dialect));
+        let sql = format!("EXPLAIN {}", self.twin.renamed(&draft.source.sql, self.dialect));
         match self.twin.run(session, &sql, false).await {
             Err(error) if error.code().is_some_and(|code| NAMES.contains(&code)) => {
                 self.refused(session, draft, error).await
@@ -328,7 +330,7 @@ impl Player {
         let of_the_twin = match code {
             server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
             // `name.` may have been a table or an alias, and now it is a scratch database.
-            _ if !self.twin.named(&draft.sql, self.dialect).1.is_empty() => true,
+            _ if !self.twin.named(&draft.source.sql, self.dialect).1.is_empty() => true,
             code => NAMES.contains(&code) && self.is_unsure(draft),
         };
         if !of_the_twin && !OF_THE_NODE.contains(&code) {
@@ -338,7 +340,8 @@ impl Player {
             self.shown.insert(draft.index, PlayResult { refused: Some(reason), ..PlayResult::default() });
         }
         // What the statements after it find in its tables is not what the migration would leave.
-        let names: Vec<TableName> = draft.tables.iter().chain(&draft.mentions).map(|name| self.fold(name)).collect();
+        let names: Vec<TableName> =
+            draft.effect.tables.iter().chain(&draft.mentions).map(|name| self.fold(name)).collect();
         self.lost |= names.is_empty();
         self.unsure.extend(names);
         Ok(())
@@ -375,12 +378,12 @@ fn next(way: Played, message: &str) -> Option<Played> {
 
 /// Every table that a statement names, parents of foreign keys included: a privilege is needed on each.
 fn mentioned(draft: &Draft) -> impl Iterator<Item = TableName> {
-    let rights = draft.needs.iter().flat_map(|need| &need.any);
+    let rights = draft.effect.needs.iter().flat_map(|need| &need.any);
     let named = rights.filter_map(|right| match &right.on {
         Level::Table(table) => Some(table.clone()),
         _ => None,
     });
-    named.chain(draft.tables.iter().chain(&draft.mentions).cloned())
+    named.chain(draft.effect.tables.iter().chain(&draft.mentions).cloned())
 }
 
 /// Whether tables are the same after a statement that is not played.

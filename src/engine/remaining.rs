@@ -80,9 +80,10 @@ fn held<'p>(plan: &'p Plan, state: &State, pass: usize) -> Vec<(&'p PlannedState
 
 fn line(statement: &PlannedStatement, nodes: &str, sql: &str) -> String {
     // A text that may hold a secret is not in the journal; what stands in its place says so.
-    let sql = if sql.trim().is_empty() { &statement.sql } else { sql };
+    let sql = if sql.trim().is_empty() { &statement.source.sql } else { sql };
     // They are sent too, in the same session.
-    let before: String = statement.session.iter().map(|set| format!("{}; ", without_secrets(set.trim()))).collect();
+    let before: String =
+        statement.source.session.iter().map(|set| format!("{}; ", without_secrets(set.trim()))).collect();
     format!("{}. {nodes}: {before}{}", statement.index, without_secrets(sql.trim()))
 }
 

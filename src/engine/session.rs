@@ -29,8 +29,8 @@ impl MigrationSession {
     /// A session beside the migration's own, with the database and the settings of a statement.
     pub(super) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
         let mut new = Self::new(cx).await?;
-        new.enter(statement.database.as_ref()).await?;
-        for sql in &statement.session {
+        new.enter(statement.source.database.as_ref()).await?;
+        for sql in &statement.source.session {
             new.set(sql).await?;
         }
         new.done = usize::MAX;
@@ -107,14 +107,14 @@ impl MigrationSession {
         let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
         let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
         self.advance(cx.plan, statement.index, passed).await?;
-        self.enter(statement.database.as_ref()).await
+        self.enter(statement.source.database.as_ref()).await
     }
 }
 
 /// Before a schema change: runs the steps that stand before it, on the schema that they were written for. Why that failed, where it did.
 pub(super) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
     let last = *cx.statements().last()?;
-    let is_pending = |one: &PlannedStatement| one.steps.iter().any(|step| !step.constant);
+    let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
     let done = cx.session.open.as_ref().map_or(0, |open| open.done);
     if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
         return None;
@@ -134,7 +134,7 @@ pub(super) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
 pub(super) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let plan = cx.plan;
     let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
-    if plan.statements.iter().any(|one| one.index > passed && one.steps.iter().any(|step| !step.constant)) {
+    if plan.statements.iter().any(|one| one.index > passed && one.source.steps.iter().any(|step| !step.constant)) {
         let mut open = MigrationSession::take(cx).await?;
         open.advance(plan, usize::MAX, passed).await?;
         open.put_back(cx);
@@ -161,7 +161,7 @@ pub(super) async fn close(cx: &mut Context<'_>, for_good: bool) {
 /// Whether a statement may need what only an earlier one could compute.
 pub(super) fn is_saved(cx: &Context<'_>) -> bool {
     let carries = |one: &PlannedStatement| {
-        one.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
+        one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
             || one.rows.as_ref().is_some_and(|rows| rows.needs_session)
     };
     cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
@@ -169,7 +169,8 @@ pub(super) fn is_saved(cx: &Context<'_>) -> bool {
 
 /// Stored plans of format 2 have no steps: each statement lists all that its session needs.
 fn is_of_format_2(plan: &Plan) -> bool {
-    plan.statements.iter().all(|one| one.steps.is_empty()) && plan.statements.iter().any(|one| !one.session.is_empty())
+    plan.statements.iter().all(|one| one.source.steps.is_empty())
+        && plan.statements.iter().any(|one| !one.source.session.is_empty())
 }
 
 fn table(cx: &Context<'_>) -> String {

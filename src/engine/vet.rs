@@ -69,7 +69,7 @@ pub(super) async fn vet(cx: &mut Context<'_>, node: usize) -> Answer {
 async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
     let name = cx.name(node);
     let tables: Vec<TableName> =
-        cx.plan.statements.iter().flat_map(|statement| statement.tables.iter().cloned()).collect();
+        cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
     let mut reported = String::new();
     loop {
         // As long as the questions take is long enough to see a pause; a longer look follows where there is one.

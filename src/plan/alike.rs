@@ -33,7 +33,7 @@ impl Drafter<'_> {
         let alone = whole.statements.iter().filter(|draft| draft.part_of.of == 1 && draft.fits());
         let alone = alone.filter(|draft| !runs_triggers(draft, sizes));
         let found: Apart =
-            alone.filter_map(|draft| Some((draft.part_of.written, draft.alike.clone()?.statements))).collect();
+            alone.filter_map(|draft| Some((draft.part_of.written, draft.methods.alike.clone()?.statements))).collect();
         if found.is_empty() {
             return Ok(whole);
         }
@@ -44,10 +44,11 @@ impl Drafter<'_> {
         let fails = |draft: &&Draft| {
             let ours = found.contains_key(&draft.part_of.written);
             // What needs a zone of its own can still roll.
-            let stays =
-                |why: &Reason| why.code != OWN_TIME_ZONE || draft.rolling.compatibility.verdict == Verdict::Unsafe;
+            let stays = |why: &Reason| {
+                why.code != OWN_TIME_ZONE || draft.methods.rolling.compatibility.verdict == Verdict::Unsafe
+            };
             ours && (!draft.fits()
-                || draft.stays_here.as_ref().is_some_and(stays)
+                || draft.methods.stays_here.as_ref().is_some_and(stays)
                 || !ends_alike(draft, &after, catalog))
         };
         let failed: Vec<usize> = parts.statements.iter().filter(fails).map(|draft| draft.part_of.written).collect();
@@ -64,13 +65,13 @@ impl Drafter<'_> {
 
 /// Whether what stands for a statement would run triggers, which ALTER TABLE does not.
 pub(super) fn runs_triggers(draft: &Draft, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
-    draft.alike.as_ref().is_some_and(|alike| alike.updates) && draft.has_triggers(sizes)
+    draft.methods.alike.as_ref().is_some_and(|alike| alike.updates) && draft.has_triggers(sizes)
 }
 
 /// Whether the table of a statement is the same in the end, whichever way was taken.
 pub(super) fn ends_alike(draft: &Draft, parts: &Catalog, whole: &Catalog) -> bool {
     let end = |catalog: &Catalog| {
-        let name = draft.tables.first()?;
+        let name = draft.effect.tables.first()?;
         catalog.table(Some(&name.database), &name.table).table().cloned()
     };
     match (end(parts), end(whole)) {
@@ -98,8 +99,8 @@ mod tests {
         let mut apart = Apart::new();
         let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
         let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut apart).unwrap();
-        assert!(apart.is_empty() || drafts.statements.iter().all(|draft| draft.stays_here.is_none()));
-        drafts.statements.into_iter().map(|draft| draft.sql).collect()
+        assert!(apart.is_empty() || drafts.statements.iter().all(|draft| draft.methods.stays_here.is_none()));
+        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
     }
 
     #[test]
@@ -132,9 +133,9 @@ mod tests {
             let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
             let drafts = drafter.draft_alike(&mut catalog.clone(), &BTreeMap::new(), &mut Apart::new());
             let drafts = drafts.unwrap().statements;
-            assert!(drafts.iter().all(|draft| draft.stays_here.is_none() && draft.fits()), "{drafts:#?}");
+            assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none() && draft.fits()), "{drafts:#?}");
             catalog.default_database = None;
-            drafts.into_iter().map(|draft| draft.sql).collect::<Vec<_>>()
+            drafts.into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>()
         };
         assert_eq!(
             run("CREATE TEMPORARY TABLE a ENGINE=MEMORY AS SELECT id FROM t; DROP TEMPORARY TABLE a;"),

@@ -42,21 +42,21 @@ pub fn alternatives(
 
 /// Why neither a shadow column nor a table copy runs a change of columns that is refused.
 pub(super) fn why_not_online(draft: &Draft, situation: &Situation<'_>) -> Vec<Reason> {
-    if situation.wanted != Override::Auto || draft.new_column.is_none() && draft.no_shadow.is_none() {
+    if situation.wanted != Override::Auto || draft.methods.new_column.is_none() && draft.methods.no_shadow.is_none() {
         return Vec::new();
     }
-    let facts = draft.tables.first().and_then(|table| situation.sizes.get(table));
+    let facts = draft.effect.tables.first().and_then(|table| situation.sizes.get(table));
     let has_triggers = facts.is_some_and(|facts| !facts.triggers.is_empty());
     let mut found = Vec::new();
     if situation.policy.allows(Strategy::NewColumn) {
         let triggers = has_triggers.then(|| "the backfill would run the table's triggers for each row".to_owned());
         let unguardable = situation.unguardable.get(&draft.index).map(|it| format!("it needs triggers. {}", it.text));
-        let why = draft.no_shadow.clone().or(triggers).or(unguardable);
+        let why = draft.methods.no_shadow.clone().or(triggers).or(unguardable);
         let said = |why: String| format!("A shadow column will not do: {}.", why.trim_end_matches('.'));
         found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
     }
     if situation.policy.allows(Strategy::PtOsc) {
-        let why = match &draft.copy {
+        let why = match &draft.methods.copy {
             Some(Err(objections)) => Some(objections.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(" ")),
             _ if has_triggers => Some("The copy would not have the table's triggers.".to_owned()),
             _ if facts.is_some_and(|facts| !facts.referred_by.is_empty()) => {

@@ -11,23 +11,20 @@ use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 
 impl Drafter<'_> {
-    /// Reads the texts as [`Drafter::draft`] does, and takes statements apart that do not fit into the longest stall of the policy, where
-    /// each part has a way. `situation` is what is known before the rows are asked, `kept` what runs in the place of drops.
+    /// Splits the statements of `whole` that do not fit into the longest stall of the policy, where each part has a method. Gives
+    /// them with the tables that they leave. `kept` are the replacements so far, and the catalogs those before and after `whole`.
     ///
     /// # Errors
     /// As [`Drafter::draft`].
-    pub(crate) fn draft_in_parts(
+    pub(super) fn split(
         &self,
-        catalog: &mut Catalog,
+        whole: &Drafts,
+        (fresh, catalog): (&Catalog, &Catalog),
         situation: &Situation<'_>,
         kept: &Apart,
-    ) -> Result<Drafts, Unreadable> {
-        let fresh = catalog.clone();
-        let mut kept = kept.clone();
-        let whole = self.draft_alike(catalog, situation.sizes, &mut kept)?;
-        let kept = &kept;
+    ) -> Result<Option<(Drafts, Catalog)>, Unreadable> {
         if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
-            return Ok(whole);
+            return Ok(None);
         }
         // Whether the application minds the guards is found out later, and said of the parts.
         let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
@@ -52,8 +49,10 @@ impl Drafter<'_> {
                 if planned.method != Method::Refuse || draft.part != Part::Change || given_up.contains(&written) {
                     continue;
                 }
-                if let Some(Preparation { first, then, last }) = draft.preparation.as_ref().filter(|_| draft.fits()) {
-                    let texts = apart.entry(written).or_insert_with(|| vec![draft.sql.clone()]);
+                if let Some(Preparation { first, then, last }) =
+                    draft.methods.preparation.as_ref().filter(|_| draft.fits())
+                {
+                    let texts = apart.entry(written).or_insert_with(|| vec![draft.source.sql.clone()]);
                     let prepared = [first.clone(), then.clone()].into_iter().chain(last.clone());
                     texts.splice(number - 1..number, prepared);
                     settled = false;
@@ -70,11 +69,10 @@ impl Drafter<'_> {
                 given_up.insert(draft.part_of.written);
                 as_it_was(&mut apart, draft.part_of.written);
             } else if settled {
-                *catalog = after;
-                return Ok(parts);
+                return Ok(Some((parts, after)));
             }
         }
-        Ok(whole)
+        Ok(None)
     }
 }
 
@@ -101,7 +99,7 @@ mod tests {
     use crate::ddl::ServerProfile;
     use crate::migration::{Direction, Text};
     use crate::plan::facts::{TableFacts, TableName};
-    use crate::plan::{Policy, Rolling};
+    use crate::plan::{Keeping, Policy, Rolling};
 
     const TABLE: &str = "CREATE TABLE `t` (`id` int(11) NOT NULL, `a` int(11) DEFAULT NULL, `u` int(11) DEFAULT NULL, PRIMARY KEY \
                          (`id`), KEY `ka` (`a`)) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci;";
@@ -131,9 +129,9 @@ mod tests {
         };
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
         let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-        let drafts = drafter.draft_in_parts(&mut catalog, &situation, &Apart::new());
+        let drafts = drafter.rewritten(&mut catalog, &situation, &Keeping::default());
         let drafts = drafts.unwrap();
-        drafts.statements.into_iter().map(|draft| draft.sql).collect()
+        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::ddl::{Moves, Reason};
 
 /// Decides on every draft.
 pub fn build(drafts: Vec<Draft>, situation: &Situation<'_>) -> Plan {
-    let watching: Vec<Draft> = drafts.iter().filter(|draft| !draft.watches.is_empty()).cloned().collect();
+    let watching: Vec<Draft> = drafts.iter().filter(|draft| !draft.backfill.watches.is_empty()).cloned().collect();
     let mut statements: Vec<PlannedStatement> = drafts.into_iter().map(|draft| planned(draft, situation)).collect();
     backfill::watches(&watching, &mut statements, situation);
     let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
@@ -51,21 +51,24 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     let estimate = price(&draft, size, decision.method, situation);
     let split = split(&draft, size, situation);
     let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&draft, size));
-    let rows =
-        draft.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork { whole_up_to, large, ..rows });
-    let mut destroys = loss::measured(draft.destroys, situation);
+    let rows = draft.backfill.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork {
+        whole_up_to,
+        large,
+        ..rows
+    });
+    let mut destroys = loss::measured(draft.data.destroys, situation);
     if let Some(first) = destroys.first_mut() {
-        first.not_kept = draft.not_kept;
+        first.not_kept = draft.data.not_kept;
     }
     let mut reasons: Vec<Reason> = destroys.iter().map(Destroyed::reason).collect();
     if draft.part == Part::Change {
         reasons.extend(draft.judgement.reasons);
     }
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
-    if draft.part_of.of > 1 && draft.keeps.is_empty() && draft.kind != Kind::DropTable {
+    if draft.part_of.of > 1 && draft.data.keeps.is_empty() && draft.effect.kind != Kind::DropTable {
         reasons.insert(0, taken_apart(draft.part_of));
     }
-    reasons.splice(0..0, draft.keeps.iter().map(Keeps::reason));
+    reasons.splice(0..0, draft.data.keeps.iter().map(Keeps::reason));
     let roll_is_the_matter = decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE);
     // Why it is refused matters more than what the server would have done.
     let first = if decision.method == Method::Refuse { 0 } else { reasons.len() };
@@ -73,62 +76,48 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
     if decision.method != Method::Refuse {
         reasons.extend(draft.limits);
     }
-    reasons.extend(draft.seeds_ids.then(id_steps));
+    reasons.extend(draft.backfill.seeds_ids.then(id_steps));
     if roll_is_the_matter {
-        reasons.extend(draft.rolling.why);
+        reasons.extend(draft.methods.rolling.why);
     }
-    let copy = draft.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
-    let new_column = draft.new_column.filter(|_| decision.method == Method::NewColumn);
-    let guarded = draft.tables.first().filter(|_| decision.guarded);
-    let guards = guarded.and_then(|table| TableGuards::of(table, &draft.rolling.guards, situation.home));
-    let mut late_checks = draft.late_checks;
+    let copy = draft.methods.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
+    let new_column = draft.methods.new_column.filter(|_| decision.method == Method::NewColumn);
+    let guarded = draft.effect.tables.first().filter(|_| decision.guarded);
+    let guards = guarded.and_then(|table| TableGuards::of(table, &draft.methods.rolling.guards, situation.home));
+    let mut late_checks = draft.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Clients may have written such a row since, until the triggers were there.
         let what = "values that fit only one of the two schemas".to_owned();
-        late_checks.extend(draft.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
+        late_checks.extend(draft.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
     }
     let mut alternatives = decision.alternatives;
     if decision.method == Method::Refuse && draft.part == Part::Change && fits {
-        alternatives.splice(0..0, draft.alternatives);
+        alternatives.splice(0..0, draft.methods.alternatives);
     } else if decision.method == Method::NewColumn {
         // It would be done in a moment.
-        alternatives.extend(draft.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
+        alternatives.extend(draft.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
     PlannedStatement {
         index: draft.index,
-        file: draft.file,
-        line: draft.line,
         execute: match (&copy, &new_column) {
             (Some(copy), _) => copy.command(),
             (_, Some(new)) => new.texts(),
             _ if draft.part == Part::Change => {
-                let lifted = draft.lift_at.filter(|_| decision.method == Method::Toi);
+                let lifted = draft.methods.lift_at.filter(|_| decision.method == Method::Toi);
                 lifted.map_or(draft.judgement.execute.clone(), |at| without_limit(&draft.judgement.execute, at))
             }
-            _ => draft.sql.clone(),
+            _ => draft.source.sql.clone(),
         },
-        sql: draft.sql,
-        written: draft.written,
-        steps: draft.steps,
-        session: draft.session,
-        database: draft.database,
-        kind: draft.kind,
-        object: draft.object,
-        names: draft.names,
-        tables: draft.tables,
-        operations: draft.operations,
-        must_show: draft.must_show,
-        repeatable: draft.repeatable,
-        reaches_others: draft.reaches_others,
-        needs: draft.needs,
+        source: draft.source,
+        effect: draft.effect,
+        idempotence: draft.idempotence,
         destroys,
-        keeps: draft.keeps,
+        keeps: draft.data.keeps,
         algorithm: draft.judgement.algorithm,
         lock: draft.judgement.lock,
-        on_empty_copy: draft.played,
-        leaves: draft.leaves,
-        rsu: draft.rolling.compatibility,
+        rehearsal: draft.rehearsal,
+        rsu: draft.methods.rolling.compatibility,
         method: decision.method,
         reasons,
         decided_by,
@@ -138,7 +127,12 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
         estimate,
         split,
         way_back: draft.way_back,
-        conversion_window: draft.rolling.window.filter(|_| decision.method == Method::Rsu).map(ConversionWindow::from),
+        conversion_window: draft
+            .methods
+            .rolling
+            .window
+            .filter(|_| decision.method == Method::Rsu)
+            .map(ConversionWindow::from),
         guards,
         new_column,
         copy,
@@ -193,28 +187,28 @@ pub(crate) fn whole_up_to(policy: &Policy) -> u64 {
 
 /// Whether a row change may change more rows than one write set should ever hold.
 fn is_large(draft: &Draft, size: Size) -> bool {
-    !draft.few && !draft.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
+    !draft.backfill.few && !draft.data.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
 }
 
 /// A statement that changes rows runs in its place, unless it would be one huge transaction.
 fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
-    if draft.weighs.is_none() && !draft.few && situation.rolling != Rolling::Offline {
+    if draft.data.weighs.is_none() && !draft.backfill.few && situation.rolling != Rolling::Offline {
         let text =
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
         return decision(Method::Refuse, "rows-unread", text);
     }
-    let parts = draft.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+    let parts = draft.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
     // When a small table is joined with a large one, a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
-    let others = draft.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
+    let others = draft.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
     let divided = parts.is_some() && !lopsided;
-    let work = draft.rows.as_ref().filter(|rows| rows.transaction.is_none());
+    let work = draft.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
-    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !draft.fresh) {
+    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !draft.data.fresh) {
         Some(rows) if is_large(draft, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
-            let why = match &draft.whole {
+            let why = match &draft.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
                 Some(why) => why,
                 None => "it stands between BEGIN and COMMIT",
@@ -225,7 +219,7 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
             );
             Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
         }
-        Some(_) if divided && !draft.few => decision(
+        Some(_) if divided && !draft.backfill.few => decision(
             Method::Rows,
             "rows-in-parts",
             "It changes rows on one node in service, in small transactions along the primary key, each exactly once.",
@@ -257,11 +251,11 @@ struct Size {
 }
 
 fn size(draft: &Draft, situation: &Situation<'_>) -> Size {
-    let facts: Option<Vec<&TableFacts>> = if draft.drops.is_empty() {
-        let tables = draft.weighs.as_ref();
+    let facts: Option<Vec<&TableFacts>> = if draft.data.drops.is_empty() {
+        let tables = draft.data.weighs.as_ref();
         tables.and_then(|tables| tables.iter().map(|table| situation.sizes.get(table)).collect())
     } else {
-        let dropped = |table: &TableName| draft.drops.contains(&table.database);
+        let dropped = |table: &TableName| draft.data.drops.contains(&table.database);
         let there = situation.sizes.iter().filter(|(table, _)| dropped(table)).map(|(_, facts)| facts);
         (situation.rolling != Rolling::Offline).then(|| there.collect())
     };
@@ -295,10 +289,11 @@ const CLEARLY: f64 = 0.8;
 
 /// The statement in parts, priced; `None` where that gains nothing on a table of this size.
 fn split(draft: &Draft, size: Size, situation: &Situation<'_>) -> Option<Split> {
-    if draft.split.is_empty() || !draft.fits() {
+    if draft.methods.split.is_empty() || !draft.fits() {
         return None;
     }
     let statements: Vec<SplitStatement> = draft
+        .methods
         .split
         .iter()
         .map(|(part, job)| SplitStatement {
@@ -363,39 +358,39 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     if let Some(obstacles) = situation.obstacles.get(&draft.index) {
         return in_the_way(obstacles);
     }
-    if draft.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
+    if draft.backfill.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in parts.";
         return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
     }
-    let stays_here = draft.stays_here.clone().map(|mut why| {
+    let stays_here = draft.methods.stays_here.clone().map(|mut why| {
         if runs_triggers(draft, situation.sizes) {
             why.text
                 .push_str(" An UPDATE on one node avoids that, and would run the triggers of the table for each row.");
         }
         why
     });
-    let facts = draft.tables.first().and_then(|table| situation.sizes.get(table));
+    let facts = draft.effect.tables.first().and_then(|table| situation.sizes.get(table));
     let without_triggers = facts.filter(|_| !draft.has_triggers(situation.sizes));
     let stall_seconds = node_seconds(&draft.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     decide(&Question {
         // On an empty table every statement is as short as it gets.
-        metadata_only: draft.judgement.moves == Moves::Nothing || draft.empty,
+        metadata_only: draft.judgement.moves == Moves::Nothing || draft.data.empty,
         stays_here: stays_here.as_ref(),
-        zone_use: draft.zone_use.as_ref(),
-        shortest: stall_seconds.filter(|_| draft.empty).unwrap_or(shortest),
-        rsu: &draft.rolling.compatibility,
-        promises: &draft.rolling.promises,
-        rejections: &draft.rolling.rejections,
+        zone_use: draft.methods.zone_use.as_ref(),
+        shortest: stall_seconds.filter(|_| draft.data.empty).unwrap_or(shortest),
+        rsu: &draft.methods.rolling.compatibility,
+        promises: &draft.methods.rolling.promises,
+        rejections: &draft.methods.rolling.rejections,
         roll_seconds: price(draft, size, Method::Rsu, situation).total_seconds,
         unguardable: situation.unguardable.get(&draft.index),
         misfits: situation.misfits.get(&draft.index),
-        new_column: draft.new_column.is_some()
+        new_column: draft.methods.new_column.is_some()
             && !situation.unguardable.contains_key(&draft.index)
             && without_triggers.is_some(),
         // A table that the plan itself makes is empty: there is nothing to copy.
-        copy: draft.copy.as_ref().filter(|_| !draft.fresh),
+        copy: draft.methods.copy.as_ref().filter(|_| !draft.data.fresh),
         copies: without_triggers.and_then(|facts| facts.referred_by.is_empty().then_some(situation.copies)),
         toi: Estimate { stall_seconds, ..Estimate::default() },
         uncertainty: situation.rates.uncertainty(),
@@ -412,7 +407,7 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
     #[allow(clippy::cast_precision_loss, reason = "an estimate")]
     let in_parts = size.rows.map(|rows| rows as f64 / 20_000.0);
     if draft.part == Part::Rows {
-        let total = in_parts.filter(|_| !draft.few).unwrap_or(0.01);
+        let total = in_parts.filter(|_| !draft.backfill.few).unwrap_or(0.01);
         return Estimate {
             rows: size.rows,
             bytes: size.bytes,

@@ -14,13 +14,13 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
     let mut written = Written::default();
     for draft in drafts {
         if draft.is_valid_change() {
-            let met = &mut draft.rows_met;
+            let met = &mut draft.data.rows_met;
             let is_written = met.reads.iter().any(|table| written.holds(table, facts));
             if is_written && !written.leaves_alone(&met.reads, &met.redefined) {
                 met.today = None;
             }
             let mut late = if is_written { met.questions.clone() } else { Vec::new() };
-            draft.data_checks.retain(|check| {
+            draft.data.data_checks.retain(|check| {
                 let then = met.questions.iter().filter(|then| then.what == check.what);
                 if is_written {
                     // What not even the run can ask stays an obstacle.
@@ -31,8 +31,8 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
                 late.len() == count
             });
             for check in late {
-                if !draft.late_checks.contains(&check) {
-                    draft.late_checks.push(check);
+                if !draft.data.late_checks.contains(&check) {
+                    draft.data.late_checks.push(check);
                 }
             }
         }
@@ -79,14 +79,14 @@ impl Written {
         match draft.part {
             Part::Rows => {
                 // Its names are unknown where it could not be read.
-                self.any |= draft.names.is_empty() || draft.kind == Kind::Call || calls(draft);
+                self.any |= draft.effect.names.is_empty() || draft.effect.kind == Kind::Call || calls(draft);
                 // A list of rows may be a whole dump, and is no UPDATE.
-                let sql = if draft.lists { "" } else { &draft.sql };
+                let sql = if draft.backfill.lists { "" } else { &draft.source.sql };
                 let words = tokens(sql, draft.dialect);
                 let is_update = words.first().is_some_and(|verb| verb.is_word(sql, "UPDATE"));
                 let names = words.iter().filter(|word| is_update && word.is_name());
                 self.updated_names.extend(names.map(|name| name.unquoted(sql, draft.dialect).to_lowercase()));
-                for table in &draft.names {
+                for table in &draft.effect.names {
                     self.write(table, is_update, facts);
                 }
             }
@@ -97,7 +97,7 @@ impl Written {
     }
 
     fn change(&mut self, draft: &Draft) {
-        let names = || draft.names.iter().map(key);
+        let names = || draft.effect.names.iter().map(key);
         let loses_rows = draft.judgement.destroys.iter().any(|loss| {
             matches!(
                 loss.lost,
@@ -105,16 +105,16 @@ impl Written {
             )
         });
         // Rows go with a table to its new name.
-        let moves = draft.names.len() > 1 && matches!(draft.kind, Kind::RenameTable | Kind::AlterTable);
+        let moves = draft.effect.names.len() > 1 && matches!(draft.effect.kind, Kind::RenameTable | Kind::AlterTable);
         if loses_rows
-            || draft.filled
-            || draft.rows_met.converts
+            || draft.backfill.filled
+            || draft.data.rows_met.converts
             || moves && names().any(|name| self.tables.contains(&name))
         {
             self.tables.extend(names());
             self.not_only_updated.extend(names());
         }
-        if moves || matches!(draft.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
+        if moves || matches!(draft.effect.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
             self.rewired.extend(names());
         }
         if let Some(table) = &draft.after {
@@ -145,7 +145,7 @@ impl Written {
 
 /// Whether a statement may call a stored function.
 fn calls(draft: &Draft) -> bool {
-    beyond_reading(&draft.sql, draft.dialect).is_some()
+    beyond_reading(&draft.source.sql, draft.dialect).is_some()
 }
 
 #[cfg(test)]
@@ -172,7 +172,7 @@ mod tests {
         ]);
         defer_row_checks(&mut drafts, &facts);
         let last = drafts.pop().unwrap();
-        (last.data_checks.len(), last.late_checks.len())
+        (last.data.data_checks.len(), last.data.late_checks.len())
     }
 
     #[test]

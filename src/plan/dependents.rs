@@ -132,7 +132,7 @@ impl Dependencies {
     }
 
     fn follow(&mut self, draft: &Draft) {
-        let (text, database) = (draft.sql.as_str(), draft.database.as_deref());
+        let (text, database) = (draft.source.sql.as_str(), draft.source.database.as_deref());
         let tree = parse(text, self.dialect);
         let names: BTreeSet<TableName> = tree.touched().iter().map(|name| table_name(name, database)).collect();
         let stood =
@@ -212,7 +212,7 @@ impl Dependencies {
                 return;
             }
             Kind::DropDatabase => {
-                for name in &draft.drops {
+                for name in &draft.data.drops {
                     let name = name.to_lowercase();
                     self.programs.retain(|object, _| object.database != name);
                     self.lost.insert(Thing::Database(name), draft.index);
@@ -221,7 +221,7 @@ impl Dependencies {
             }
             Kind::RenameTable | Kind::AlterTable => return self.renamed(tree, database),
             _ => {
-                let Some(program) = Program::made(tree, &draft.sql, database, self.dialect) else { return };
+                let Some(program) = Program::made(tree, &draft.source.sql, database, self.dialect) else { return };
                 self.replaced(&program, draft.index);
                 self.programs.insert(key(&program.object), program);
                 return;

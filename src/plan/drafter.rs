@@ -138,31 +138,31 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
     let mut dialect = initial;
     let mut file = None;
     for planned in &plan.statements {
-        if file.replace(&planned.file) != Some(&planned.file) {
+        if file.replace(&planned.source.file) != Some(&planned.source.file) {
             dialect = initial;
         }
-        let (text, position) = (&planned.sql, Position { line: planned.line, column: 1 });
+        let (text, position) = (&planned.source.sql, Position { line: planned.source.line, column: 1 });
         // What was followed when the plan was made stands in it as its own statements.
         let followed =
-            planned.idle && matches!(planned.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
+            planned.idle && matches!(planned.effect.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
         // Its own step is made anew.
-        let before = match planned.steps.split_last() {
-            Some((last, before)) if last.sql == planned.sql => before,
-            _ => &planned.steps[..],
+        let before = match planned.source.steps.split_last() {
+            Some((last, before)) if last.sql == planned.source.sql => before,
+            _ => &planned.source.steps[..],
         };
         take(Input {
-            file: &planned.file,
+            file: &planned.source.file,
             position,
             text,
             dialect,
-            database: planned.database.as_deref(),
+            database: planned.source.database.as_deref(),
             known: followed.then_some(Part::LeftOut(CHANGES_NOTHING)),
             part_of: PartOf { written: 0, number: 1, of: 1 },
-            written: planned.written.as_deref(),
+            written: planned.source.written.as_deref(),
             steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
             routine: planned.rows.as_ref().and_then(|rows| rows.routine.clone()),
         });
-        if planned.kind == Kind::Set {
+        if planned.effect.kind == Kind::Set {
             let statement = sql::Statement { text, offset: 0, position, database: None, dialect, unfinished: false };
             dialect = sql::dialect_after_set(&statement, initial);
         }
@@ -204,7 +204,7 @@ mod tests {
             let named = drafter.named().unwrap().tables;
             assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
             let drafts = drafted(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();
-            let concerned = drafts.flat_map(|draft| draft.tables.into_iter().chain(draft.mentions));
+            let concerned = drafts.flat_map(|draft| draft.effect.tables.into_iter().chain(draft.mentions));
             assert_eq!(named, concerned.collect::<BTreeSet<_>>(), "{sql}");
         }
     }

@@ -55,8 +55,8 @@ impl Keeping {
 
     /// Says of drafts that were made with it why they destroy data all the same.
     pub(crate) fn explain(&self, drafts: &mut [Draft]) {
-        for draft in drafts.iter_mut().filter(|draft| !draft.destroys.is_empty()) {
-            draft.not_kept = self.why_not.get(&draft.part_of.written).cloned();
+        for draft in drafts.iter_mut().filter(|draft| !draft.data.destroys.is_empty()) {
+            draft.data.not_kept = self.why_not.get(&draft.part_of.written).cloned();
         }
     }
 }
@@ -76,14 +76,14 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
     };
     let mut keeping = Keeping::default();
     for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
-        let tree = parse(&draft.sql, dialect);
-        if !draft.destroys.is_empty() {
+        let tree = parse(&draft.source.sql, dialect);
+        if !draft.data.destroys.is_empty() {
             let mut why = Vec::new();
             let texts = match &tree.body {
                 Body::AlterTable(_) => keeper.columns(draft, &tree, &mut why),
                 Body::Drop(_) if tree.kind == Kind::DropTable => keeper.tables(draft, &tree, &mut why),
                 _ => {
-                    let lost = |lost: fn(&Lost) -> bool| draft.destroys.iter().any(|(loss, _)| lost(&loss.lost));
+                    let lost = |lost: fn(&Lost) -> bool| draft.data.destroys.iter().any(|(loss, _)| lost(&loss.lost));
                     if lost(|lost| matches!(lost, Lost::Database)) {
                         why.push("a database goes with everything in it, also with what was kept there.".to_owned());
                     } else if lost(|lost| matches!(lost, Lost::Table { .. } | Lost::Rows)) {
@@ -101,7 +101,7 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
         if tree.kind == Kind::CreateTrigger {
             keeper.triggered.extend(draft.mentions.iter().cloned());
         }
-        keeper.catalog.apply(&tree, &draft.sql, draft.database.as_deref());
+        keeper.catalog.apply(&tree, &draft.source.sql, draft.source.database.as_deref());
     }
     keeping
 }
@@ -122,7 +122,8 @@ impl Keeper<'_> {
     /// The statement with clauses that keep in the place of those that drop.
     fn columns(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::AlterTable(alter) = &tree.body else { return None };
-        let table = self.catalog.table(alter.table.database_or(draft.database.as_deref()), &alter.table.name.value);
+        let table =
+            self.catalog.table(alter.table.database_or(draft.source.database.as_deref()), &alter.table.name.value);
         let Some(table) = table.table().cloned() else {
             why.push("the definition of the table is not known.".to_owned());
             return None;
@@ -130,7 +131,7 @@ impl Keeper<'_> {
         let (mut edits, mut kept) = (Vec::new(), Vec::new());
         for clause in &alter.clauses {
             let Operation::DropColumn { name, .. } = &clause.operation else { continue };
-            let is_lost = draft.destroys.iter().any(|(loss, _)| match &loss.lost {
+            let is_lost = draft.data.destroys.iter().any(|(loss, _)| match &loss.lost {
                 Lost::Column { column, .. } => *column == name.value,
                 _ => false,
             });
@@ -172,12 +173,12 @@ impl Keeper<'_> {
     ) -> Option<String> {
         let run = |table: &Arc<Table>, sql: &str| {
             let mut catalog = Catalog::of(Arc::clone(table), self.catalog.settings.clone());
-            catalog.apply(&parse(sql, self.dialect), sql, draft.database.as_deref()).after
+            catalog.apply(&parse(sql, self.dialect), sql, draft.source.database.as_deref()).after
         };
-        let dropped = run(table, &draft.sql)?;
-        let more = release(&*run(table, &spliced(&draft.sql, edits.clone()))?, &dropped, kept);
+        let dropped = run(table, &draft.source.sql)?;
+        let more = release(&*run(table, &spliced(&draft.source.sql, edits.clone()))?, &dropped, kept);
         edits.last_mut()?.1.extend(more.iter().map(|clause| format!(", {clause}")));
-        let sql = spliced(&draft.sql, edits);
+        let sql = spliced(&draft.source.sql, edits);
         let after = run(table, &sql)?;
         let hidden =
             kept.iter().map(|column| Some(format!("DROP {}", quote_name(&after.column_by_id(column.id)?.name))));
@@ -189,12 +190,12 @@ impl Keeper<'_> {
     /// A statement for each table that is kept, and one that drops the others.
     fn tables(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::Drop(drop) = &tree.body else { return None };
-        let database = draft.database.as_deref();
+        let database = draft.source.database.as_deref();
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
         self.gone.extend(drop.names.iter().filter_map(named));
         let (mut keeps, mut drops) = (Vec::new(), Vec::new());
         for name in drop.names.iter().filter_map(named) {
-            let lost = draft.destroys.iter().find(|(loss, _)| {
+            let lost = draft.data.destroys.iter().find(|(loss, _)| {
                 loss.database.as_ref() == Some(&name.database) && loss.table.as_ref() == Some(&name.table)
             });
             // What the nodes say is about the table by its name of today.

@@ -182,7 +182,7 @@ mod tests {
 
     /// Whether the last statement would do something else on the other nodes.
     fn differs(version: &str, statements: &str) -> bool {
-        last(version, statements).stays_here.is_some()
+        last(version, statements).methods.stays_here.is_some()
     }
 
     #[test]

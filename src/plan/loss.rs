@@ -146,7 +146,7 @@ mod tests {
         let words = |destroyed: (Loss, Rows)| {
             Destroyed { loss: destroyed.0, rows: None, bytes: None, not_kept: None }.to_string()
         };
-        drafts.into_iter().map(|draft| draft.destroys.into_iter().map(words).collect()).collect()
+        drafts.into_iter().map(|draft| draft.data.destroys.into_iter().map(words).collect()).collect()
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
         for (table, asked) in [("(id INT PRIMARY KEY, a INT)", 0), ("(id INT, a INT)", 1)] {
             let mut catalog = Catalog::from_dump(&format!("CREATE TABLE app.t {table};"), profile.settings.clone());
             let drafts = drafted("ALTER IGNORE TABLE t ADD UNIQUE (a)", "app", &mut catalog, &profile);
-            assert_eq!((drafts[0].data_checks.len(), drafts[0].destroys.len()), (asked, 1), "{table}");
+            assert_eq!((drafts[0].data.data_checks.len(), drafts[0].data.destroys.len()), (asked, 1), "{table}");
         }
     }
 

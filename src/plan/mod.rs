@@ -36,6 +36,7 @@ mod privileges;
 mod rates;
 mod read;
 mod rejected;
+mod rewrite;
 mod saved;
 mod session;
 mod session_state;
@@ -68,7 +69,7 @@ pub(crate) use decide::{INSTALL_COPY_TOOL, ROLL_UNSAFE};
 pub(crate) use deferred::defer_row_checks;
 pub(crate) use dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use dependents::{dependents, taken};
-pub use draft::{Apart, Draft, Drafts, PartOf};
+pub use draft::{Apart, DataConcerned, Draft, Drafts, MethodFacts, PartOf, RowChangeFacts};
 pub use drafter::Drafter;
 pub(crate) use drafter::{named_again, redraft};
 pub use estimate::Amount;
@@ -94,9 +95,9 @@ pub(crate) use session::{beyond_reading, lift_at};
 pub use situation::Situation;
 pub(crate) use time_zone::{UTC_OFFSETS, zones_differ};
 pub use types::{
-    Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Keeps, LeftTable,
-    Method, Override, Pass, Plan, PlannedStatement, Played, Replay, ReplayedUpdate, RowWork, SessionStep, Split,
-    SplitStatement, TableGuards, Watch, Writer,
+    Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps,
+    LeftTable, Method, Override, Pass, Plan, PlannedStatement, Played, Replay, ReplayedUpdate, RowWork, ScratchResult,
+    SessionStep, Split, SplitStatement, StatementEffect, StatementSource, TableGuards, Watch, Writer,
 };
 pub(crate) use unreplicated::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use votes::stays_primary;

@@ -14,7 +14,7 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
     let mut rolling: Vec<&PlannedStatement> = Vec::new();
     for statement in statements {
         // A query or a condition sees what the statements before it have left, so these are complete by then.
-        if statement.steps.iter().any(|step| !step.constant) {
+        if statement.source.steps.iter().any(|step| !step.constant) {
             rolling.clear();
         }
         if !statement.touches_cluster() {
@@ -44,7 +44,7 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
 }
 
 fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
-    let apart = match (&one.object, &other.object) {
+    let apart = match (&one.effect.object, &other.effect.object) {
         (Some(one), Some(other)) => !one.eq_ignore_ascii_case(other),
         // An object that is not known may be any.
         _ => false,
@@ -54,7 +54,7 @@ fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
     let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
     // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.
     let refers = |child: &PlannedStatement, parent: &PlannedStatement| {
-        let mut rights = child.needs.iter().flat_map(|need| &need.any);
+        let mut rights = child.effect.needs.iter().flat_map(|need| &need.any);
         child.guards.is_some()
             && rights.any(|right| parent.table().is_some_and(|table| right.on == Level::Table(table)))
     };

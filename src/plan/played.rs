@@ -18,7 +18,7 @@ const DIFFERS: &str = "server-differs";
 impl Draft {
     /// Takes over what the server did on an empty copy.
     pub(crate) fn take_played(&mut self, played: Played) {
-        self.played = Some(played);
+        self.rehearsal.on_empty_copy = Some(played);
         let Some(algorithm) = self.judgement.algorithm else { return };
         let lock = self.judgement.lock;
         let rules = Played { algorithm, lock };
@@ -39,7 +39,7 @@ impl Draft {
         if cheaper {
             return;
         }
-        self.judgement.execute = format!("{}{}", self.carried, self.sql);
+        self.judgement.execute = format!("{}{}", self.methods.carried, self.source.sql);
         self.judgement.lock = worst.lock;
         if algorithm < worst.algorithm {
             self.judgement.algorithm = Some(worst.algorithm);

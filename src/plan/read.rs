@@ -15,16 +15,16 @@ use super::origin::Origins;
 use super::session_state::SessionState;
 use super::temporary::in_one_session;
 use super::time_zone::Subject;
-use super::trace::{must_show, reaches_others, repeatable};
 use super::{
-    ColumnChange, DataCheck, Draft, Job, Keeps, LateCheck, Parent, Part, PartOf, RowWork, Rows, RowsMet, SessionStep,
+    ColumnChange, DataCheck, DataConcerned, Draft, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, Part,
+    PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementSource,
     TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
 };
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Lookup};
 use crate::ddl::{
-    Judgement, Loss, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values,
-    preparation, rolling, split, way_back, without_effect,
+    Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
+    rolling, split, way_back, without_effect,
 };
 use crate::queries::{Change, Routine, SessionUse, Verb, change};
 use crate::sql::{Dialect, Position};
@@ -32,17 +32,18 @@ use crate::sql::{Dialect, Position};
 impl Draft {
     /// What a row change concerns.
     fn take_rows(&mut self, change: &Change, database: Option<&str>) {
-        self.tables = backfill::tables(&change.named, database);
-        self.needs = backfill::needs(change, database);
+        self.effect.tables = backfill::tables(&change.named, database);
+        self.effect.needs = backfill::needs(change, database);
         let changed = backfill::tables(&change.changed, database);
-        self.names.clone_from(&changed);
-        self.object = changed.first().map(ToString::to_string);
+        self.effect.names.clone_from(&changed);
+        self.effect.object = changed.first().map(ToString::to_string);
         // An INSERT adds as many rows as its query reads, about.
         let adds = matches!(change.verb, Verb::Insert | Verb::Replace) && !change.lists;
-        let read: Vec<TableName> = self.tables.iter().filter(|table| !changed.contains(table)).cloned().collect();
-        self.weighs = Some(if adds && !read.is_empty() { read } else { changed });
-        self.lists = change.lists;
-        self.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
+        let read: Vec<TableName> =
+            self.effect.tables.iter().filter(|table| !changed.contains(table)).cloned().collect();
+        self.data.weighs = Some(if adds && !read.is_empty() { read } else { changed });
+        self.backfill.lists = change.lists;
+        self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
     }
 }
 
@@ -69,16 +70,8 @@ impl Written<'_> {
 struct Judged {
     applied: Applied,
     judgement: Judgement,
-    /// Its table is new in this plan.
-    fresh: bool,
-    /// And no statement has put rows into it.
-    empty: bool,
-    weighs: Option<Vec<TableName>>,
     watches: Vec<WantedWatch>,
-    data_checks: Vec<DataCheck>,
-    late_checks: Vec<LateCheck>,
-    destroys: Vec<(Loss, Rows)>,
-    rows_met: RowsMet,
+    data: DataConcerned,
 }
 
 /// What the statements so far leave for those after them.
@@ -151,8 +144,9 @@ impl<'c> Reader<'c> {
             Part::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
             _ => {}
         }
-        let new_trigger = self.triggers.follow(draft.kind, &draft.names);
-        self.drafts.push(Draft { written: users.map(ToOwned::to_owned), steps, new_trigger, ..draft });
+        draft.new_trigger = self.triggers.follow(draft.effect.kind, &draft.effect.names);
+        (draft.source.written, draft.source.steps) = (users.map(ToOwned::to_owned), steps);
+        self.drafts.push(draft);
     }
 
     /// What a statement is to the plan, in the session that it meets.
@@ -189,7 +183,20 @@ impl<'c> Reader<'c> {
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        Judged { applied, judgement, fresh, empty, weighs, watches, data_checks, late_checks, destroys, rows_met }
+        let (drops, keeps, not_kept) = (databases_dropped(tree), Keeps::by(&applied), None);
+        let data = DataConcerned {
+            weighs,
+            drops,
+            fresh,
+            empty,
+            data_checks,
+            late_checks,
+            rows_met,
+            destroys,
+            not_kept,
+            keeps,
+        };
+        Judged { applied, judgement, watches, data }
     }
 
     /// What the server will do.
@@ -208,24 +215,13 @@ impl<'c> Reader<'c> {
     fn draft(&mut self, written: Written<'_>, part: Part, judged: Judged) -> Draft {
         let Written { file, position, text, dialect, tree, database } = written;
         if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
-            for (loss, _) in self.drafts.iter_mut().flat_map(|draft| &mut draft.destroys) {
+            for (loss, _) in self.drafts.iter_mut().flat_map(|draft| &mut draft.data.destroys) {
                 loss.look_at(tree, text, database);
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged {
-            applied,
-            mut judgement,
-            fresh,
-            empty,
-            weighs,
-            watches,
-            data_checks,
-            late_checks,
-            destroys,
-            rows_met,
-        } = judged;
-        let moves = (!empty).then_some(judgement.moves);
+        let Judged { applied, mut judgement, watches, data } = judged;
+        let moves = (!data.empty).then_some(judgement.moves);
         let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
         let zone = subject.in_zone(self.local.time_zone(), &self.global);
         let carried = self.local.carried(tree);
@@ -236,83 +232,59 @@ impl<'c> Reader<'c> {
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = part == Part::Change;
-        Draft {
-            index: self.drafts.len() + 1,
-            file: file.to_owned(),
-            line: position.line,
-            column: position.column,
-            sql: text.to_owned(),
-            written: None,
-            steps: Vec::new(),
-            dialect,
-            // It may be the one that the statement makes.
-            database: if is_database { None } else { database.map(ToOwned::to_owned) },
-            session,
+        let in_place = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
+        let effect = StatementEffect {
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
-            names: tree
-                .touched()
-                .iter()
-                .filter_map(|name| Some(TableName::new(name.database_or(database)?, &name.name.value)))
-                .collect(),
-            rows: None,
+            names: tree.touched().iter().filter_map(|name| in_place(name)).collect(),
             tables: tables_of(tree, database),
-            weighs,
-            drops: databases_dropped(tree),
             operations: tree.clause_summaries(text),
-            columns: columns(tree),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
-            job: Job::of(tree, &applied, &judgement),
-            alternatives: alternatives(
-                tree,
-                append_members(tree, text, &applied, &judgement, &self.profile),
-                copy.as_ref().and_then(|copy| copy.as_ref().ok()),
-            ),
-            split: parts(tree, text, &applied, &judgement, &self.profile),
-            judgement,
-            played: None,
-            after: applied.after.clone(),
-            leaves: Vec::new(),
-            rolling: rolling(tree, text, &applied, &self.profile),
-            preparation: preparation(tree, text, &applied, dialect),
-            way_back: way_back(tree, text, &applied, database),
-            data_checks,
-            late_checks,
-            watches,
-            lists: false,
-            switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
-            seeds_ids: false,
-            whole: None,
-            empty,
-            destroys,
-            no_shadow: shadow.clone().and_then(Result::err),
-            new_column: shadow.and_then(Result::ok),
-            rows_met,
-            copy,
-            must_show: must_show(tree, &applied),
-            keeps: Keeps::by(&applied),
-            problems: if is_change { applied.problems } else { Vec::new() },
-            repeatable: repeatable(tree),
-            reaches_others: reaches_others(tree),
-            fresh,
-            few: false,
-            new_trigger: false,
-            dependents: Vec::new(),
-            not_kept: None,
-            part_of: self.part_of,
-            limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
-            lift_at: lift_at(tree),
+        };
+        let appended = append_members(tree, text, &applied, &judgement, &self.profile);
+        let stays_here = self.local.against(tree).or(zone.against).or_else(|| in_one_session(tree));
+        let stays_here = stays_here.or_else(|| drops_duplicates(tree, text, dialect));
+        let methods = MethodFacts {
             carried,
-            stays_here: self
-                .local
-                .against(tree)
-                .or(zone.against)
-                .or_else(|| in_one_session(tree))
-                .or_else(|| drops_duplicates(tree, text, dialect))
-                .or_else(|| own.as_ref().map(|own| own.why.clone())),
+            lift_at: lift_at(tree),
+            stays_here: stays_here.or_else(|| own.as_ref().map(|own| own.why.clone())),
             zone_use: zone.uses,
             alike: zone.instead.or(own.and_then(|own| own.instead)).or_else(|| filled_apart(tree, text, dialect)),
-            filled: matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_)))),
+            split: parts(tree, text, &applied, &judgement, &self.profile),
+            rolling: rolling(tree, text, &applied, &self.profile),
+            preparation: preparation(tree, text, &applied, dialect),
+            no_shadow: shadow.clone().and_then(Result::err),
+            new_column: shadow.and_then(Result::ok),
+            alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
+            copy,
+        };
+        // It may be the one that the statement makes.
+        let default = database.filter(|_| !is_database).map(ToOwned::to_owned);
+        let (file, line, sql) = (file.to_owned(), position.line, text.to_owned());
+        let filled =
+            matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))));
+        Draft {
+            index: self.drafts.len() + 1,
+            source: StatementSource { file, line, sql, written: None, session, steps: Vec::new(), database: default },
+            column: position.column,
+            dialect,
+            effect,
+            data,
+            backfill: RowChangeFacts { filled, watches, ..RowChangeFacts::default() },
+            methods,
+            columns: columns(tree),
+            job: Job::of(tree, &applied, &judgement),
+            judgement,
+            rehearsal: ScratchResult::default(),
+            after: applied.after.clone(),
+            way_back: way_back(tree, text, &applied, database),
+            switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
+            idempotence: Idempotence::of(tree, &applied),
+            problems: if is_change { applied.problems } else { Vec::new() },
+            new_trigger: false,
+            dependents: Vec::new(),
+            part_of: self.part_of,
+            limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
             mentions: mentions(tree, text, database, dialect),
             part,
         }
@@ -322,7 +294,7 @@ impl<'c> Reader<'c> {
     fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
         // An UPDATE in the place of the same statement has put the values there already.
         let puts = |last: &Draft| last.part == Part::Rows && last.part_of.written == self.part_of.written;
-        if judged.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
+        if judged.data.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
             return None;
         }
         let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
@@ -345,19 +317,20 @@ impl<'c> Reader<'c> {
 
     /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
     fn follow_rows(&mut self, draft: &mut Draft, routine: Option<Routine>) {
-        let database = draft.database.clone();
+        let database = draft.source.database.clone();
         let database = database.as_deref();
-        let change = routine.as_ref().map(Routine::change).or_else(|| change(&draft.sql, draft.dialect));
-        let divided =
-            change.as_ref().map(|change| backfill::divided(change, &draft.sql, draft.dialect, database, self.catalog));
-        draft.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
+        let change = routine.as_ref().map(Routine::change).or_else(|| change(&draft.source.sql, draft.dialect));
+        let divided = change
+            .as_ref()
+            .map(|change| backfill::divided(change, &draft.source.sql, draft.dialect, database, self.catalog));
+        draft.backfill.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
         let needs_session = change.as_ref().is_none_or(|change| change.needs_session);
         match &routine {
             Some(routine) => self.session.computes(routine.sets.clone()),
-            None if needs_session => self.session.computes(SessionUse::of(&draft.sql, draft.dialect).sets),
+            None if needs_session => self.session.computes(SessionUse::of(&draft.source.sql, draft.dialect).sets),
             None => {}
         }
-        draft.rows = Some(RowWork {
+        draft.backfill.rows = Some(RowWork {
             parts: divided.and_then(Result::ok),
             needs_session,
             transaction: self.transactions.begun,
@@ -368,7 +341,7 @@ impl<'c> Reader<'c> {
         self.history.rows(draft, change.as_ref(), self.catalog);
         if let Some(change) = &change {
             draft.take_rows(change, database);
-            draft.seeds_ids = draft.names.iter().any(|table| self.seeds_ids(change, table));
+            draft.backfill.seeds_ids = draft.effect.names.iter().any(|table| self.seeds_ids(change, table));
             self.changed.extend(backfill::tables(&change.changed, database));
         }
     }
@@ -385,7 +358,7 @@ impl<'c> Reader<'c> {
 
     /// Whether the migration has made a trigger. It might run for each row that is filled.
     fn makes_trigger(&self) -> bool {
-        self.drafts.iter().any(|draft| draft.kind == Kind::CreateTrigger)
+        self.drafts.iter().any(|draft| draft.effect.kind == Kind::CreateTrigger)
     }
 
     /// What a statement asks the rows: those of today, or, where statements before it change them, those that it will meet.

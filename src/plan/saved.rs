@@ -91,7 +91,7 @@ fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     [
         ("method", statement.method.name().to_owned()),
         ("text", statement.execute.clone()),
-        ("database", or_none(statement.database.clone())),
+        ("database", or_none(statement.source.database.clone())),
         ("triggers", or_none(Some(triggers.join("; ")))),
         ("repeated backfill", or_none(Some(sweeps.join("; ")))),
         ("conversion window", or_none(statement.conversion_window.as_ref().map(|window| window.setting.clone()))),

@@ -11,9 +11,9 @@ impl Plan {
     pub fn shown(&self) -> Self {
         let mut plan = self.clone();
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
-            hide(&mut statement.sql);
+            hide(&mut statement.source.sql);
             hide(&mut statement.execute);
-            statement.operations.iter_mut().for_each(ClauseSummary::hide_details);
+            statement.effect.operations.iter_mut().for_each(ClauseSummary::hide_details);
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
             if let Some(way) = &mut statement.way_back {
                 way.sql.iter_mut().for_each(hide);
@@ -24,10 +24,10 @@ impl Plan {
             statement.split = None;
         }
         for statement in &mut plan.statements {
-            let steps = statement.steps.iter_mut().map(|step| &mut step.sql);
+            let steps = statement.source.steps.iter_mut().map(|step| &mut step.sql);
             steps
-                .chain(&mut statement.session)
-                .chain(&mut statement.written)
+                .chain(&mut statement.source.session)
+                .chain(&mut statement.source.written)
                 .chain(replayed(&mut statement.watches))
                 .for_each(hide);
         }
@@ -41,9 +41,10 @@ impl Plan {
     pub fn kept(&self) -> Self {
         let mut plan = self.clone();
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
-            statement.sql = format!("-- {}: the text is not kept, because it may hold a secret", statement.kind);
+            statement.source.sql =
+                format!("-- {}: the text is not kept, because it may hold a secret", statement.effect.kind);
             statement.execute.clear();
-            statement.operations.clear();
+            statement.effect.operations.clear();
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
             for destroyed in &mut statement.destroys {
                 destroyed.loss.keep = None;
@@ -58,10 +59,11 @@ impl Plan {
             }
         }
         for statement in &mut plan.statements {
-            statement.written.take_if(|written| may_hold_secret(written));
-            statement.session.retain(|sql| !may_hold_secret(sql));
+            statement.source.written.take_if(|written| may_hold_secret(written));
+            statement.source.session.retain(|sql| !may_hold_secret(sql));
             // A run that goes on from the journal stops where it needs a text that is not there.
-            let texts = statement.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
+            let texts =
+                statement.source.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
             texts.filter(|sql| may_hold_secret(sql)).for_each(String::clear);
         }
         plan.hide_basis();
@@ -76,7 +78,7 @@ impl Plan {
 fn has_secret(statement: &PlannedStatement) -> bool {
     // What keeps a column may be made of another statement.
     let mut keeps = statement.destroys.iter().filter_map(|destroyed| destroyed.loss.keep.as_deref());
-    may_hold_secret(&statement.sql) || may_hold_secret(&statement.execute) || keeps.any(may_hold_secret)
+    may_hold_secret(&statement.source.sql) || may_hold_secret(&statement.execute) || keeps.any(may_hold_secret)
 }
 
 /// The UPDATEs that these watches replay.

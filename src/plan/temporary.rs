@@ -29,11 +29,11 @@ pub(super) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
     let mut found = Apart::new();
     let mut there: BTreeSet<TableName> = BTreeSet::new();
     for draft in drafts.iter().filter(|draft| draft.part_of.of == 1) {
-        let tree = parse(&draft.sql, dialect);
+        let tree = parse(&draft.source.sql, dialect);
         let written = draft.part_of.written;
         match &tree.body {
             Body::CreateTable(create) if create.temporary => {
-                let Some(name) = draft.tables.first() else { continue };
+                let Some(name) = draft.effect.tables.first() else { continue };
                 let is_new =
                     matches!(before.table(Some(&name.database), &name.table), Lookup::Absent | Lookup::Unknown);
                 let plain = create.partition_by.is_none() && create.foreign_keys.is_empty();
@@ -43,13 +43,13 @@ pub(super) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
                 // Other engines keep their rows on one node.
                 let engine = create.options.iter().filter(|option| option.name == "engine");
                 let engine = engine.map(|option| (option.span, "ENGINE=InnoDB"));
-                found.insert(written, vec![lasting(&draft.sql, dialect, engine)]);
+                found.insert(written, vec![lasting(&draft.source.sql, dialect, engine)]);
                 there.insert(name.clone());
             }
             Body::Drop(drop) if tree.kind == Kind::DropTable => {
-                let ours = draft.tables.iter().filter(|name| there.remove(name)).count();
+                let ours = draft.effect.tables.iter().filter(|name| there.remove(name)).count();
                 if drop.temporary && ours > 0 {
-                    found.insert(written, vec![lasting(&draft.sql, dialect, std::iter::empty())]);
+                    found.insert(written, vec![lasting(&draft.source.sql, dialect, std::iter::empty())]);
                 }
             }
             _ => {}
@@ -57,7 +57,7 @@ pub(super) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
     }
     if let Some(last) = drafts.last().filter(|_| !there.is_empty()) {
         let left: Vec<String> = there.iter().map(TableName::quoted).collect();
-        let texts = found.entry(last.part_of.written).or_insert_with(|| vec![last.sql.clone()]);
+        let texts = found.entry(last.part_of.written).or_insert_with(|| vec![last.source.sql.clone()]);
         texts.push(format!("DROP TABLE IF EXISTS {}", left.join(", ")));
     }
     found

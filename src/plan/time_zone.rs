@@ -203,18 +203,18 @@ mod tests {
             ("CREATE TABLE n LIKE t", false),
         ] {
             let own = changes(&format!("SET time_zone = '+02:00'; {sql}"));
-            assert_eq!(own.iter().any(|draft| draft.stays_here.is_some()), depends, "{sql}");
+            assert_eq!(own.iter().any(|draft| draft.methods.stays_here.is_some()), depends, "{sql}");
             assert!(own.iter().all(|draft| !draft.judgement.execute.contains("time_zone")), "{sql}");
             for same in ["'+00:00'", "'UTC'", "SYSTEM", "'+02:00'; SET time_zone = DEFAULT"] {
                 let drafts = changes(&format!("SET time_zone = {same}; {sql}"));
-                assert!(drafts.iter().all(|draft| draft.stays_here.is_none()), "{same}: {sql}");
+                assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none()), "{same}: {sql}");
             }
         }
     }
 
     #[test]
     fn equal_forms_keep_the_zone_out_of_toi() {
-        let sent = |sql: &str| changes(sql).into_iter().map(|draft| draft.sql).collect::<Vec<_>>();
+        let sent = |sql: &str| changes(sql).into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>();
         assert_eq!(sent("SET STATEMENT time_zone = '+02:00' FOR DROP TABLE t"), ["DROP TABLE t"]);
         assert_eq!(
             sent("SET STATEMENT lock_wait_timeout=5, time_zone='+02:00' FOR ALTER TABLE t ADD n INT"),
@@ -228,6 +228,6 @@ mod tests {
             ]
         );
         let query = changes("SET STATEMENT time_zone = '+02:00' FOR CREATE TABLE n SELECT CAST(ts AS CHAR) FROM g");
-        assert!(query[0].stays_here.is_some());
+        assert!(query[0].methods.stays_here.is_some());
     }
 }

@@ -13,14 +13,14 @@ impl Plan {
         for statement in sent() {
             // What runs a copy is no SQL.
             let own = statement.method.swaps() || statement.execute.trim().is_empty();
-            let sent = if own { &statement.sql } else { &statement.execute };
+            let sent = if own { &statement.source.sql } else { &statement.execute };
             let tree = crate::ddl::parse(sent, dialect);
             let (kind, object) = if tree.kind == Kind::Dml {
                 let words = crate::sql::tokens(sent, dialect);
                 let verb = words.iter().find(|token| token.kind == TokenKind::Word).map(|token| token.text(sent));
-                (verb.unwrap_or("DML").to_uppercase(), statement.tables.first().map(ToString::to_string))
+                (verb.unwrap_or("DML").to_uppercase(), statement.effect.tables.first().map(ToString::to_string))
             } else {
-                let object = tree.objects.first().map(|name| name.qualified(statement.database.as_deref()));
+                let object = tree.objects.first().map(|name| name.qualified(statement.source.database.as_deref()));
                 (tree.kind.name().replace('_', " ").to_uppercase(), object)
             };
             let part = [Some(kind), object].into_iter().flatten().collect::<Vec<_>>().join(" ");

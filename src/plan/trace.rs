@@ -1,11 +1,18 @@
 //! What a statement leaves to see, and whether it may be sent once more: a run asks both when the answer to it was not heard.
 
+use super::Idempotence;
 use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
 use crate::ddl::model::{Applied, Table};
 
+impl Idempotence {
+    pub(super) fn of(tree: &Statement, applied: &Applied) -> Self {
+        Self { must_show: must_show(tree, applied), repeatable: repeatable(tree), reaches_others: reaches_others(tree) }
+    }
+}
+
 /// Whether the statement must leave another definition behind when it succeeds. Only where that is certain: something is
 /// added, dropped or renamed, and no IF [NOT] EXISTS allows for it to be done already.
-pub(super) fn must_show(tree: &Statement, applied: &Applied) -> bool {
+fn must_show(tree: &Statement, applied: &Applied) -> bool {
     let certain = match &tree.body {
         Body::AlterTable(alter) => !alter.if_exists && alter.operations().any(always_shows),
         Body::CreateIndex(create) => !create.key.if_not_exists,
@@ -46,7 +53,7 @@ fn always_shows(operation: &Operation) -> bool {
 
 /// Whether the statement may be sent again when it is unknown whether it ran, and no definition shows it. Rows thrown away
 /// twice, names swapped back or a sequence restarted are no small thing, so only definitions and maintenance count.
-pub(super) fn repeatable(tree: &Statement) -> bool {
+fn repeatable(tree: &Statement) -> bool {
     const HEADS: &[&str] = &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
     let once = match &tree.body {
         // OR REPLACE throws away what was written to the first one.
@@ -63,7 +70,7 @@ pub(super) fn repeatable(tree: &Statement) -> bool {
 
 /// Whether the statement may change objects of its database that are not among its tables: a routine, a trigger, or a table under
 /// a new name.
-pub(super) fn reaches_others(tree: &Statement) -> bool {
+fn reaches_others(tree: &Statement) -> bool {
     use Kind as K;
     let on_tables = matches!(
         tree.kind,
@@ -130,7 +137,7 @@ mod tests {
             "CREATE INDEX i ON t (c)",
             "DROP INDEX k ON t",
         ] {
-            assert!(read(sql).must_show, "{sql}");
+            assert!(read(sql).idempotence.must_show, "{sql}");
         }
         for sql in [
             "ALTER TABLE t DROP COLUMN IF EXISTS`c`",
@@ -145,7 +152,7 @@ mod tests {
             "DROP INDEX IF EXISTS`k`ON t",
             "OPTIMIZE TABLE t",
         ] {
-            assert!(!read(sql).must_show, "{sql}");
+            assert!(!read(sql).idempotence.must_show, "{sql}");
         }
     }
 
@@ -164,7 +171,7 @@ mod tests {
             "create/**/or/**/replace sequence s",
             "repair table t",
         ] {
-            assert!(!read(sql).repeatable, "{sql}");
+            assert!(!read(sql).idempotence.repeatable, "{sql}");
         }
         for sql in [
             "alter table t force",
@@ -173,7 +180,7 @@ mod tests {
             "create or replace view v as select 1",
             "grant select on d.* to u",
         ] {
-            assert!(read(sql).repeatable, "{sql}");
+            assert!(read(sql).idempotence.repeatable, "{sql}");
         }
     }
 }

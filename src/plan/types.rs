@@ -179,11 +179,9 @@ pub struct LeftTable {
     pub definition: String,
 }
 
-/// One statement of the plan.
+/// Where a statement stands, and the session that it runs in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct PlannedStatement {
-    /// 1-based, in the order of the input.
-    pub index: usize,
+pub struct StatementSource {
     /// The file it stands in, `-` for standard input, `-e` for the command line.
     pub file: String,
     /// The 1-based line at which it begins.
@@ -202,6 +200,11 @@ pub struct PlannedStatement {
     /// The default database in force at this statement, for unqualified names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
+}
+
+/// What a statement acts on.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StatementEffect {
     /// What its head says.
     pub kind: Kind,
     /// `db.table`, where there is one, as it is shown. A name may hold a dot itself.
@@ -217,6 +220,44 @@ pub struct PlannedStatement {
     /// What the account that runs it must be allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
+}
+
+/// What a server did with a statement on empty copies of its tables.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ScratchResult {
+    /// What a server did on an empty copy of the table; `algorithm` and `lock` are what the plan counts on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_empty_copy: Option<Played>,
+    /// The tables that it leaves, as a server showed them on empty copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaves: Vec<LeftTable>,
+}
+
+/// How a run tells whether a statement has run, and whether it may send it again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Idempotence {
+    /// The definition of its object must be another one afterwards.
+    #[serde(default)]
+    pub must_show: bool,
+    /// Running it twice does no harm: at worst the server says that it is done already.
+    #[serde(default)]
+    pub repeatable: bool,
+    /// It may change objects of its database that `tables` does not name: routines, or a table under a new name.
+    #[serde(default = "yes")]
+    pub reaches_others: bool,
+}
+
+/// One statement of the plan.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PlannedStatement {
+    /// 1-based, in the order of the input.
+    pub index: usize,
+    /// Where it stands, and the session that it runs in.
+    #[serde(flatten)]
+    pub source: StatementSource,
+    /// What it acts on.
+    #[serde(flatten)]
+    pub effect: StatementEffect,
     /// The data that it destroys. Nothing of it happens without a person's word.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destroys: Vec<Destroyed>,
@@ -227,12 +268,9 @@ pub struct PlannedStatement {
     pub algorithm: Option<Algorithm>,
     /// The weakest lock that the server accepts for that.
     pub lock: Option<Lock>,
-    /// What a server did on an empty copy of the table; `algorithm` and `lock` are what the plan counts on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub on_empty_copy: Option<Played>,
-    /// The tables that it leaves, as a server showed them on empty copies.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub leaves: Vec<LeftTable>,
+    /// What a server did with it on empty copies of its tables.
+    #[serde(flatten)]
+    pub rehearsal: ScratchResult,
     /// Whether old and new schema can live side by side.
     pub rsu: Compatibility,
     /// How it will run.
@@ -256,15 +294,9 @@ pub struct PlannedStatement {
     pub split: Option<Split>,
     /// The text that is sent: the user's, plus clauses added on purpose.
     pub execute: String,
-    /// The definition of its object must be another one afterwards.
-    #[serde(default)]
-    pub must_show: bool,
-    /// Running it twice does no harm: at worst the server says that it is done already.
-    #[serde(default)]
-    pub repeatable: bool,
-    /// It may change objects of its database that `tables` does not name: routines, or a table under a new name.
-    #[serde(default = "yes")]
-    pub reaches_others: bool,
+    /// How a run tells whether it has run, and whether it may send it again.
+    #[serde(flatten)]
+    pub idempotence: Idempotence,
     /// What it will cost.
     pub estimate: Estimate,
     /// How to undo it.
@@ -310,9 +342,9 @@ impl PlannedStatement {
 
     /// The table that it is about. A plan of an earlier version has no `names`, and its roll needs the table for the gate as well.
     pub fn table(&self) -> Option<TableName> {
-        self.names.first().cloned().or_else(|| {
-            let object = self.object.as_deref()?;
-            let named = self.tables.iter().find(|table| table.to_string() == object);
+        self.effect.names.first().cloned().or_else(|| {
+            let object = self.effect.object.as_deref()?;
+            let named = self.effect.tables.iter().find(|table| table.to_string() == object);
             named.cloned().or_else(|| object.split_once('.').map(|(database, table)| TableName::new(database, table)))
         })
     }
@@ -324,7 +356,7 @@ impl PlannedStatement {
 
     /// What each clause does, in a word: `add_column`.
     pub fn clauses(&self) -> impl Iterator<Item = &str> {
-        self.operations.iter().map(|clause| clause.op.as_str())
+        self.effect.operations.iter().map(|clause| clause.op.as_str())
     }
 }
 
@@ -455,8 +487,8 @@ impl Plan {
     /// it expects them to cost.
     pub(crate) fn does_the_same(&self, other: &Self) -> bool {
         let same = |(one, other): (&PlannedStatement, &PlannedStatement)| {
-            (&one.sql, &one.execute, one.method) == (&other.sql, &other.execute, other.method)
-                && one.database == other.database
+            (&one.source.sql, &one.execute, one.method) == (&other.source.sql, &other.execute, other.method)
+                && one.source.database == other.source.database
                 && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
                 && (&one.copy, &one.way_back) == (&other.copy, &other.way_back)
         };

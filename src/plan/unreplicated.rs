@@ -35,25 +35,26 @@ impl SchemaSoFar {
 
     /// Takes over what a statement changes.
     pub(crate) fn follow(&mut self, draft: &Draft) {
-        if draft.part != Part::Change && !matches!(draft.kind, Kind::CreateTable | Kind::DropTable) {
+        if draft.part != Part::Change && !matches!(draft.effect.kind, Kind::CreateTable | Kind::DropTable) {
             return;
         }
-        let (tree, database) = (parse(&draft.sql, draft.dialect), draft.database.as_deref());
-        self.catalog.apply(&tree, &draft.sql, database);
+        let (tree, database) = (parse(&draft.source.sql, draft.dialect), draft.source.database.as_deref());
+        self.catalog.apply(&tree, &draft.source.sql, database);
         // It was judged with the settings of the session.
         draft.after.iter().for_each(|after| self.catalog.insert(after.clone()));
         let named = |program: &Program| {
             let name = lower(&TableName::new(&program.object.database, &program.object.name));
-            draft.names.first().is_some_and(|first| lower(first) == name)
+            draft.effect.names.first().is_some_and(|first| lower(first) == name)
         };
-        match draft.kind {
+        match draft.effect.kind {
             Kind::DropTrigger => self.programs.retain(|one| one.on.is_none() || !named(one)),
             Kind::DropTable => {
-                self.programs.retain(|one| one.on.as_ref().is_none_or(|(table, _)| !draft.tables.contains(table)));
+                self.programs
+                    .retain(|one| one.on.as_ref().is_none_or(|(table, _)| !draft.effect.tables.contains(table)));
             }
             _ => {}
         }
-        if let Some(made) = Program::made(&tree, &draft.sql, database, draft.dialect) {
+        if let Some(made) = Program::made(&tree, &draft.source.sql, database, draft.dialect) {
             self.programs.retain(|one| one.object != made.object);
             self.programs.push(made);
         }
@@ -66,14 +67,15 @@ impl SchemaSoFar {
 
     /// The tables that a change of rows writes to: by itself, and through views, triggers and routines.
     pub(crate) fn written_by(&self, draft: &Draft, known: &Known) -> BTreeSet<TableName> {
-        let mut found: BTreeSet<TableName> = draft.names.iter().cloned().collect();
+        let mut found: BTreeSet<TableName> = draft.effect.names.iter().cloned().collect();
         if self.programs.is_empty() {
             return found;
         }
-        let reading = Reading { dialect: draft.dialect, database: draft.database.as_deref(), known };
-        let mut all = if draft.sql.len() > LONGEST { Uses::default() } else { uses(&draft.sql, &reading) };
+        let reading = Reading { dialect: draft.dialect, database: draft.source.database.as_deref(), known };
+        let mut all =
+            if draft.source.sql.len() > LONGEST { Uses::default() } else { uses(&draft.source.sql, &reading) };
         if all.written.is_empty() {
-            all.written.extend(draft.names.iter().map(|name| (lower(name), Verb::Insert)));
+            all.written.extend(draft.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }
         let mut waiting: Vec<&Program> = self.programs.iter().collect();
         while let Some(at) = waiting.iter().position(|program| is_run_by(program, &all)) {
@@ -92,11 +94,11 @@ impl SchemaSoFar {
 
     /// The engine of the table that CREATE TABLE .. SELECT fills; `None` for other statements.
     pub(crate) fn filled_engine(&self, draft: &Draft) -> Option<String> {
-        let tree = draft.filled.then(|| parse(&draft.sql, draft.dialect))?;
+        let tree = draft.backfill.filled.then(|| parse(&draft.source.sql, draft.dialect))?;
         let Body::CreateTable(create) = &tree.body else { return None };
         let written = create.options.iter().rfind(|option| option.name == "engine").map(|option| option.value.as_str());
         let set = tree.set_statement.iter().rfind(|one| one.name.ends_with("storage_engine"));
-        let set = set.map(|one| one.value.of(&draft.sql).trim().trim_matches(['\'', '"']));
+        let set = set.map(|one| one.value.of(&draft.source.sql).trim().trim_matches(['\'', '"']));
         let engine = written.or(set).map_or_else(|| self.catalog.settings.engine.clone(), engine_name);
         (!create.temporary).then_some(engine)
     }

@@ -14,7 +14,7 @@ pub(crate) fn against_wsrep_mode(draft: &Draft, schema: &SchemaSoFar, server: &N
     if !keyed && !strict {
         return None;
     }
-    let tree = parse(&draft.sql, draft.dialect);
+    let tree = parse(&draft.source.sql, draft.dialect);
     let create = if let Body::CreateTable(create) = &tree.body { Some(&**create) } else { None };
     if keyed && create.is_some_and(|create| !names_primary_key(create)) {
         let why = "CREATE TABLE must name a primary key itself, also with LIKE, SELECT or TEMPORARY.";
@@ -36,12 +36,14 @@ fn engine<'a>(
     create: Option<&CreateTable>,
 ) -> Option<(&'a TableName, &'a str)> {
     let before = |name: &'a TableName| Some((name, schema.table(name)?));
-    let tables: Vec<_> = match draft.kind {
+    let tables: Vec<_> = match draft.effect.kind {
         Kind::CreateTable if matches!(create?.source, Some(CreateSource::Like(_))) => return None,
         // A conversion to InnoDB is allowed.
-        Kind::CreateTable | Kind::AlterTable => draft.tables.first().zip(draft.after.as_deref()).into_iter().collect(),
+        Kind::CreateTable | Kind::AlterTable => {
+            draft.effect.tables.first().zip(draft.after.as_deref()).into_iter().collect()
+        }
         Kind::CreateIndex | Kind::DropIndex | Kind::RenameTable | Kind::TruncateTable | Kind::DropTable => {
-            draft.tables.iter().filter_map(before).collect()
+            draft.effect.tables.iter().filter_map(before).collect()
         }
         Kind::CreateTrigger => draft.mentions.iter().filter_map(before).collect(),
         _ => return None,

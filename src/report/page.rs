@@ -252,12 +252,12 @@ impl<'a> Facts<'a> {
             html,
             "<div class=\"statement\">\n<header><span class=\"pill\">{}</span><b>{}</b><span>{}{}:{}</span></header>\n",
             words::method(statement.method),
-            escaped(statement.object.as_deref().unwrap_or(statement.kind.name())),
+            escaped(statement.effect.object.as_deref().unwrap_or(statement.effect.kind.name())),
             escaped(&algorithm),
-            escaped(&statement.file),
-            statement.line
+            escaped(&statement.source.file),
+            statement.source.line
         );
-        let sent = if statement.execute.is_empty() { &statement.sql } else { &statement.execute };
+        let sent = if statement.execute.is_empty() { &statement.source.sql } else { &statement.execute };
         let _ = writeln!(html, "<pre>{}</pre>", shown(sent.trim()));
         if !statement.reasons.is_empty() {
             html.push_str("<ul class=\"why\">");

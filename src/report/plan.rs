@@ -27,7 +27,7 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
         overview.add_row([
             statement.index.to_string(),
             what(statement),
-            one_line(statement.object.as_deref().unwrap_or_default()).into_owned(),
+            one_line(statement.effect.object.as_deref().unwrap_or_default()).into_owned(),
             server_does(statement, detail),
             how(statement).to_owned(),
             time(statement.estimate.stall_seconds),
@@ -100,7 +100,7 @@ pub fn calibration(costs: &Costs) -> String {
 fn what(statement: &PlannedStatement) -> String {
     let ops: Vec<&str> = statement.clauses().collect();
     let what = match ops.as_slice() {
-        [] => statement.kind.to_string(),
+        [] => statement.effect.kind.to_string(),
         [one] => (*one).to_owned(),
         [first, rest @ ..] => format!("{first} +{}", rest.len()),
     };
@@ -131,15 +131,15 @@ fn time(value: Option<f64>) -> String {
 
 /// The statement as the head of what is said about it.
 fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
-    let place = one_line(&format!("{}:{}", statement.file, statement.line)).into_owned();
+    let place = one_line(&format!("{}:{}", statement.source.file, statement.source.line)).into_owned();
     let name = match statement.method {
         Method::Refuse => style.bad("REFUSE"),
         _ => style.good(how(statement)),
     };
-    let first_line = printable(statement.sql.lines().next().unwrap_or_default());
-    let more = if statement.sql.lines().nth(1).is_some() { " ..." } else { "" };
+    let first_line = printable(statement.source.sql.lines().next().unwrap_or_default());
+    let more = if statement.source.sql.lines().nth(1).is_some() { " ..." } else { "" };
     let _ = writeln!(page, "{}. {name}  {first_line}{more}  {}", statement.index, style.dim(&place));
-    if let Some(written) = &statement.written {
+    if let Some(written) = &statement.source.written {
         item(page, style, "written", "", &one_line(written));
     }
 }
@@ -152,7 +152,7 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     let notes: Vec<&ddl::Reason> =
         statement.reasons.iter().filter(|reason| [WRITES_FENCED, ID_STEPS].contains(&reason.code.as_str())).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();
-    if !refused && statement.destroys.is_empty() && is_plain && statement.written.is_none() {
+    if !refused && statement.destroys.is_empty() && is_plain && statement.source.written.is_none() {
         return;
     }
     head(page, statement, style);
@@ -230,7 +230,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
         };
         item(page, style, "way back", "", &text);
     }
-    if statement.execute != statement.sql && statement.method != Method::Refuse {
+    if statement.execute != statement.source.sql && statement.method != Method::Refuse {
         item(page, style, "sends", "", statement.execute.trim());
     }
     page.push('\n');

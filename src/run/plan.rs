@@ -102,10 +102,10 @@ impl RunStatement {
             // What was written since a swap is not in the old table or column.
             invertible: !(statement.method.swaps() || statement.method == Method::Rows)
                 && statement.way_back.as_ref().is_some_and(|way| way.sql.is_some()),
-            must_show: statement.must_show,
-            repeatable: statement.repeatable,
+            must_show: statement.idempotence.must_show,
+            repeatable: statement.idempotence.repeatable,
             // A trigger works where a client writes, and not where its rows are applied.
-            rollable: statement.kind.is_of_trigger() || rollable(statement, accepted),
+            rollable: statement.effect.kind.is_of_trigger() || rollable(statement, accepted),
             divided: statement.rows.as_ref().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
             name: name(statement),
         }
@@ -123,9 +123,9 @@ fn rollable(statement: &PlannedStatement, accepted: &[String]) -> bool {
 
 fn name(statement: &PlannedStatement) -> String {
     let clauses: Vec<&str> = statement.clauses().collect();
-    let what = if clauses.is_empty() { statement.kind.to_string() } else { clauses.join(", ") };
+    let what = if clauses.is_empty() { statement.effect.kind.to_string() } else { clauses.join(", ") };
     let what = what.replace('_', " ");
-    match &statement.object {
+    match &statement.effect.object {
         Some(object) => format!("{what} on {object}"),
         None => what,
     }

@@ -8,7 +8,7 @@ use galera_schema::cluster::Connector;
 use galera_schema::config::{Address, Login, Node, Settings};
 use galera_schema::ddl::model::{Catalog, HiddenDocId};
 use galera_schema::ddl::{Algorithm, ServerProfile};
-use galera_schema::engine::planner::played;
+use galera_schema::engine::planner::{Rehearsed, played};
 use galera_schema::migration::{Direction, Text};
 use galera_schema::plan::{Apart, Draft, Drafter};
 use mysql_async::Conn;
@@ -42,7 +42,7 @@ async fn planned(
     };
     let drafts = read(&mut before.clone()).unwrap();
     let known = (&before, &BTreeMap::new());
-    let (mut drafts, refused, finding) =
+    let Rehearsed { mut drafts, refused, finding } =
         played(connector, &connector.nodes()[0], false, known, drafts, read).await.unwrap();
     assert!(finding.is_none(), "{finding:?}");
     let last = drafts.pop().unwrap();
@@ -50,7 +50,7 @@ async fn planned(
     why.extend(last.judgement.refused().map(|reason| reason.text.clone()));
     why.extend(refused.get(&last.index).map(|reason| reason.text.clone()));
     // What the rows of today would make fail is asked of them.
-    for check in &last.data_checks {
+    for check in &last.data.data_checks {
         let found: Vec<mysql_async::Row> = match conn.query(check.some()).await {
             Ok(found) => found,
             // The rules do not understand the table, so nobody knows what to ask: a plan refuses that, too.
@@ -118,7 +118,7 @@ async fn is_strict(conn: &mut Conn) -> mysql_async::Result<bool> {
 }
 
 fn asks_for_nulls(draft: &Draft) -> bool {
-    draft.data_checks.iter().any(|check| check.code == "nulls")
+    draft.data.data_checks.iter().any(|check| check.code == "nulls")
 }
 
 /// Tables from a time when `innodb_default_row_format` was another one: no definition shows it.

@@ -47,8 +47,9 @@ pub(in crate::engine) async fn run(cx: &mut Context<'_>, direction: Direction) -
         return Answer::Failed(failed(NOT_KEPT));
     };
     if let Some(planned) = cx.statement(0)
-        && planned.kind.is_of_trigger()
-        && let Some(answer) = triggers::on_each_node(cx, statement, &sql, &before, planned.database.as_deref()).await
+        && planned.effect.kind.is_of_trigger()
+        && let Some(answer) =
+            triggers::on_each_node(cx, statement, &sql, &before, planned.source.database.as_deref()).await
     {
         return answer;
     }

@@ -18,7 +18,8 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
                            is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
     let Some(statement) = cx.statement(0) else { return Ok(Answer::Done) };
-    let Some((has_rows, table)) = filled_with_rows(&statement.sql, cx.plan.dialect()).zip(statement.table()) else {
+    let Some((has_rows, table)) = filled_with_rows(&statement.source.sql, cx.plan.dialect()).zip(statement.table())
+    else {
         return Ok(Answer::Done);
     };
     let columns = cx.nodes.writer_observer().await?.query_with(COLUMNS, (&table.database, &table.table)).await?;

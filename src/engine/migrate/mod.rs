@@ -424,7 +424,7 @@ impl<'a> Migration<'a> {
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
             call.method == Method::Rows
-                && call.kind == Kind::Call
+                && call.effect.kind == Kind::Call
                 && call.rows.as_ref().is_some_and(|rows| {
                     !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
                 })
@@ -447,7 +447,7 @@ impl<'a> Migration<'a> {
         let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
         let client = ClientSession::new(node, change.lane.clone());
         // The client's own session runs the others, and its server says what it may.
-        let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.kind.is_of_trigger());
+        let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
         if by_the_run && !change.of_rows {
             let mut lane = change.lane.lock().await;
             let grants = lane.values("SHOW GRANTS").await.map_err(gone)?;
@@ -472,7 +472,7 @@ impl<'a> Migration<'a> {
             ..request
         };
         let tables: Vec<_> =
-            plan.statements.iter().filter(|one| one.rows.is_none()).flat_map(|one| one.names.clone()).collect();
+            plan.statements.iter().filter(|one| one.rows.is_none()).flat_map(|one| one.effect.names.clone()).collect();
         let around = self.writer.as_mut();
         let ended = apply_for(plan, self.connector, self.settings, request, around, sink, signals).await;
         match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
@@ -531,7 +531,7 @@ async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Re
         tokens(body, plan.dialect()).windows(2).any(|two| two[0].is_any(body, WHO) && two[1].is_punct(b'('))
     };
     let look = async |session: &mut Session| {
-        for table in plan.statements.iter().flat_map(|statement| &statement.names) {
+        for table in plan.statements.iter().flat_map(|statement| &statement.effect.names) {
             for row in session.query_with(BODIES, (&table.database, &table.table)).await?.iter() {
                 if asks(&row.get::<String>(0)?) {
                     return Ok(true);
@@ -592,7 +592,7 @@ impl ClientAccount {
 /// The tool's account only does for a client what that client could have done.
 fn may(plan: &Plan, grants: &[Vec<Option<String>>], asker: &ClientAccount) -> Result<(), ClientError> {
     let grants: Vec<Grant> = grants.iter().flatten().flatten().filter_map(|line| Grant::read(line)).collect();
-    let needs = plan.statements.iter().flat_map(|statement| &statement.needs);
+    let needs = plan.statements.iter().flat_map(|statement| &statement.effect.needs);
     for need in needs.filter(|need| asker.needs(&need.when)) {
         let allowed = |right: &crate::plan::Right| grants.iter().any(|grant| grant.allows(&right.privilege, &right.on));
         if let Some(first) = need.any.first()

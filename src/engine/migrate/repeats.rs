@@ -28,12 +28,12 @@ impl CompletedChange {
         let last = plan.statements.last()?;
         let of_rows = last.rows.is_some();
         Some(Self {
-            sql: plan.sent.clone().unwrap_or_else(|| without_secrets(&last.sql).into_owned()),
-            database: last.database.clone(),
+            sql: plan.sent.clone().unwrap_or_else(|| without_secrets(&last.source.sql).into_owned()),
+            database: last.source.database.clone(),
             of_rows,
             // Whoever deletes in batches wants to know how many rows went.
-            runs_again: for_good && (of_rows || last.kind == Kind::TruncateTable)
-                || of_rows && has_limit(&last.sql, plan.dialect()),
+            runs_again: for_good && (of_rows || last.effect.kind == Kind::TruncateTable)
+                || of_rows && has_limit(&last.source.sql, plan.dialect()),
             noted: false,
         })
     }

@@ -53,13 +53,13 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
     let mut left = BTreeMap::new();
     for statement in statements.iter().filter(|statement| !statement.idle && statement.rows.is_none()) {
         let tree = crate::ddl::parse(&statement.execute, dialect);
-        let home = statement.database.as_deref();
+        let home = statement.source.database.as_deref();
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(home)?, &name.name.value));
         let touched: Vec<TableName> = tree.touched().iter().filter_map(named).collect();
-        for name in touched.iter().chain(&statement.tables) {
+        for name in touched.iter().chain(&statement.effect.tables) {
             left.remove(name);
         }
-        match statement.kind {
+        match statement.effect.kind {
             K::CreateTable
             | K::CreateView
             | K::CreateSequence
@@ -86,7 +86,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
                 Operation::RenameTable(_) | Operation::RenameColumn { .. } | Operation::ChangeColumn { .. }
             )
         };
-        if statement.kind == K::RenameTable || tree.operations().iter().any(renames) {
+        if statement.effect.kind == K::RenameTable || tree.operations().iter().any(renames) {
             // The foreign keys of other tables now say something else.
             for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Expected::Defined(_))) {
                 *other = Expected::There;
@@ -94,8 +94,11 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
         }
         // The copying tool gives constraints other names.
         if statement.method != Method::PtOsc {
-            let defined =
-                statement.leaves.iter().map(|table| (table.table.clone(), Expected::Defined(table.definition.clone())));
+            let defined = statement
+                .rehearsal
+                .leaves
+                .iter()
+                .map(|table| (table.table.clone(), Expected::Defined(table.definition.clone())));
             left.extend(defined);
         }
     }

@@ -19,12 +19,12 @@ pub(super) async fn unguardable(
     seen: &KnownTables,
     drafts: &[Draft],
 ) -> BTreeMap<usize, Reason> {
-    let needs_triggers = |draft: &Draft| !draft.rolling.guards.is_empty() || draft.new_column.is_some();
+    let needs_triggers = |draft: &Draft| !draft.methods.rolling.guards.is_empty() || draft.methods.new_column.is_some();
     let mut found = BTreeMap::new();
     let mut schema = SchemaSoFar::new(&seen.before, &[]);
     for draft in &drafts[..drafts.iter().rposition(needs_triggers).map_or(0, |last| last + 1)] {
-        if let Some(table) = draft.tables.first().filter(|_| needs_triggers(draft)) {
-            let parents = draft.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
+        if let Some(table) = draft.effect.tables.first().filter(|_| needs_triggers(draft)) {
+            let parents = draft.methods.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
             let parents: Vec<TableName> = parents.map(|(database, name)| TableName::new(database, name)).collect();
             let lacking = seen_nodes(nodes).find_map(|(_, facts)| {
                 std::iter::once(table).chain(&parents).find_map(|table| TableGuards::objection(table, facts))
@@ -82,8 +82,9 @@ pub(super) async fn annotate(
 ) {
     restrict_cascades(nodes, seen, drafts);
     let of_draft = |draft: &Draft| -> Vec<String> {
-        let own = draft.tables.first();
-        let each = draft.rolling.rejections.iter().filter_map(|one| Some(rejected_on(one, own?).table.to_lowercase()));
+        let own = draft.effect.tables.first();
+        let each =
+            draft.methods.rolling.rejections.iter().filter_map(|one| Some(rejected_on(one, own?).table.to_lowercase()));
         each.collect()
     };
     let names: BTreeSet<String> = drafts.iter().flat_map(of_draft).collect();
@@ -96,8 +97,8 @@ pub(super) async fn annotate(
     }
     let (known, dialect) = (known(&seen.before), seen.before.settings.dialect);
     for draft in drafts {
-        let Some(own) = draft.tables.first() else { continue };
-        for rejection in &mut draft.rolling.rejections {
+        let Some(own) = draft.effect.tables.first() else { continue };
+        for rejection in &mut draft.methods.rolling.rejections {
             let table = rejected_on(rejection, own);
             let queries = digests.seen.iter().map(|(_, query)| query);
             let found = queries.filter(|query| is_among(query, &rejection.writes, &table, &known, dialect));
@@ -110,17 +111,17 @@ pub(super) async fn annotate(
 /// A guard cascades by DELETE and UPDATE. These need privileges, and run the child's triggers, which a foreign key does not.
 fn restrict_cascades(nodes: &[NodeObservation], seen: &KnownTables, drafts: &mut [Draft]) {
     for draft in drafts {
-        let Some(child) = draft.tables.first() else { continue };
+        let Some(child) = draft.effect.tables.first() else { continue };
         let may = |privilege: &&str| {
             seen_nodes(nodes).all(|(_, facts)| facts.may_on(privilege, &Level::Table(child.clone())))
         };
         if draft.has_triggers(&seen.sizes) || !["DELETE", "UPDATE"].iter().all(may) {
-            for guard in &mut draft.rolling.guards {
+            for guard in &mut draft.methods.rolling.guards {
                 if let Guard::Parent(parent) = guard {
                     parent.may_cascade = false;
                 }
             }
-            draft.rolling.rejections = rejections(&draft.rolling.guards);
+            draft.methods.rolling.rejections = rejections(&draft.methods.rolling.guards);
         }
     }
 }

@@ -47,7 +47,8 @@ pub(super) async fn kept(
                 let now = is_refused(draft, shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some()));
                 let mut as_written = written.iter().filter(|one| one.part_of.written == number);
                 if now && !as_written.any(|one| is_refused(one, refused(&one))) {
-                    let shares = |one: &&Draft| one.tables.iter().any(|table| draft.tables.contains(table));
+                    let shares =
+                        |one: &&Draft| one.effect.tables.iter().any(|table| draft.effect.tables.contains(table));
                     let mut before = drafts.iter().rev().filter(|one| one.index < draft.index).filter(shares);
                     if let Some(one) = before.find(|one| keeping.instead.contains_key(&one.part_of.written)) {
                         keeping

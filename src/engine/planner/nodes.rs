@@ -29,7 +29,9 @@ pub(super) async fn obstacles(
 ) -> Result<Vec<(usize, Reason)>, ClusterError> {
     let mut found: Vec<(usize, Reason)> = Vec::new();
     let changes = drafts.iter().filter(|draft| draft.is_valid_change());
-    found.extend(changes.filter_map(|draft| Some((draft.index, zones_differ(draft.zone_use.as_ref()?, nodes)?))));
+    found.extend(
+        changes.filter_map(|draft| Some((draft.index, zones_differ(draft.methods.zone_use.as_ref()?, nodes)?))),
+    );
     let Some((_, server)) = seen_nodes(nodes).next() else { return Ok(found) };
     if server.global("wsrep_mode").is_some_and(|modes| !modes.is_empty()) {
         let mut schema = SchemaSoFar::new(&seen.before, &[]);
@@ -39,7 +41,7 @@ pub(super) async fn obstacles(
         }
     }
     let own_rows = seen.sizes.values().any(|facts| facts.engine.as_deref().is_some_and(is_unreplicated));
-    if !own_rows && !drafts.iter().any(|draft| draft.part == Part::Rows || draft.filled) {
+    if !own_rows && !drafts.iter().any(|draft| draft.part == Part::Rows || draft.backfill.filled) {
         return Ok(found);
     }
     let known = known(&seen.before);
@@ -57,7 +59,7 @@ pub(super) async fn obstacles(
                 None => elsewhere.entry(name).or_default().push(draft.index),
             }
         }
-        if let Some((name, engine)) = draft.tables.first().zip(schema.filled_engine(draft))
+        if let Some((name, engine)) = draft.effect.tables.first().zip(schema.filled_engine(draft))
             && is_unreplicated(&engine)
         {
             found.push((draft.index, not_replicated(name, &engine, server)));
@@ -100,7 +102,7 @@ async fn programs_run(
             || home.is_some_and(|home| !home.programs.is_empty())
     };
     let mut writes = drafts.iter().filter(|draft| draft.part == Part::Rows);
-    if !writes.any(|draft| draft.kind != Kind::Dml || draft.tables.iter().any(leads_on)) {
+    if !writes.any(|draft| draft.effect.kind != Kind::Dml || draft.effect.tables.iter().any(leads_on)) {
         return Ok(Vec::new());
     }
     let dialect = seen.before.settings.dialect;
@@ -112,18 +114,19 @@ async fn programs_run(
 
 /// The tables of today whose rows a statement takes over into a table that is replicated.
 fn taken_over(draft: &Draft, schema: &SchemaSoFar) -> Vec<TableName> {
-    if draft.part == Part::Rows || draft.filled {
+    if draft.part == Part::Rows || draft.backfill.filled {
         return draft
+            .effect
             .tables
             .iter()
             .chain(&draft.mentions)
-            .filter(|name| !draft.names.contains(name))
+            .filter(|name| !draft.effect.names.contains(name))
             .cloned()
             .collect();
     }
-    let before = draft.tables.first().and_then(|name| schema.table(name));
+    let before = draft.effect.tables.first().and_then(|name| schema.table(name));
     let converts = before.zip(draft.after.as_deref()).is_some_and(|(old, new)| !old.is_innodb() && new.is_innodb());
-    draft.weighs.clone().filter(|_| converts && draft.kind == Kind::AlterTable).unwrap_or_default()
+    draft.data.weighs.clone().filter(|_| converts && draft.effect.kind == Kind::AlterTable).unwrap_or_default()
 }
 
 /// Why the nodes are not known to hold the same rows in a table.

@@ -15,8 +15,18 @@ use crate::verify::{Definition, Object, ObjectKind};
 /// Definitions that the rules do not foresee may follow from one another.
 const ROUNDS: usize = 4;
 
+/// The statements after they were tried on empty copies.
+pub struct Rehearsed {
+    /// With what the server did.
+    pub drafts: Vec<Draft>,
+    /// The statements that the server refuses, by index.
+    pub refused: BTreeMap<usize, Reason>,
+    /// Why nothing could be tried.
+    pub finding: Option<Finding>,
+}
+
 /// Plays the statements. Where the server leaves another definition than the rules foresee, the statements are read again, by
-/// `read`, on the one that it leaves. Gives the drafts and the statements that the server refuses.
+/// `read`, on the one that it leaves.
 ///
 /// # Errors
 /// Those of `read`. Where nothing can be played the rules alone decide, and a finding says so.
@@ -27,12 +37,12 @@ pub async fn played(
     seen: (&Catalog, &BTreeMap<TableName, TableFacts>),
     mut drafts: Vec<Draft>,
     read: impl Fn(&mut Catalog) -> Result<Vec<Draft>, Failure>,
-) -> Result<(Vec<Draft>, BTreeMap<usize, Reason>, Option<Finding>), Failure> {
+) -> Result<Rehearsed, Failure> {
     let (before, sizes) = seen;
     if read_only {
         let saw = "--read-only: the statements were not played on empty copies of their tables, which would write on one node.";
         let advice = "The rules alone say what the server will do; without --read-only it is asked.";
-        return Ok((drafts, BTreeMap::new(), Some(finding(saw, advice))));
+        return Ok(Rehearsed { drafts, refused: BTreeMap::new(), finding: Some(finding(saw, advice)) });
     }
     connector.waits_for("trying the statements on empty copies of their tables");
     let mut corrected = before.clone();
@@ -41,7 +51,7 @@ pub async fn played(
     for _ in 0..ROUNDS {
         shown = match play(connector, node, &drafts, sizes, &before.settings).await {
             Ok(shown) => shown,
-            Err(error) => return Ok((drafts, BTreeMap::new(), Some(not_played(&error)))),
+            Err(error) => return Ok(Rehearsed { drafts, refused: BTreeMap::new(), finding: Some(not_played(&error)) }),
         };
         let found: Vec<(String, Table)> = drafts.iter().filter_map(|draft| other(draft, &shown, before)).collect();
         let known = others.len();
@@ -57,15 +67,16 @@ pub async fn played(
         drafts = read(&mut corrected.clone())?;
     }
     // A dropped FULLTEXT key leaves a hidden column, which an empty copy lacks: the rules know what follows from it.
-    let hidden =
-        |draft: &Draft| draft.tables.iter().any(|name| sizes.get(name).is_some_and(|facts| facts.doc_id == Some(true)));
+    let hidden = |draft: &Draft| {
+        draft.effect.tables.iter().any(|name| sizes.get(name).is_some_and(|facts| facts.doc_id == Some(true)))
+    };
     let mut refused = BTreeMap::new();
     for draft in &mut drafts {
         let Some(seen) = shown.remove(&draft.index) else { continue };
         if let Some(way) = seen.way.filter(|_| !hidden(draft)) {
             draft.take_played(way);
         }
-        if let Some(table) = others.get(&draft.sql) {
+        if let Some(table) = others.get(&draft.source.sql) {
             draft.leaves_other(table);
         }
         // Partitions by time begin when they are made.
@@ -74,10 +85,10 @@ pub async fn played(
             let object = Object::new(ObjectKind::Table, &table.database, &table.table);
             Some(LeftTable { table, definition: Definition::shown(&object, Vec::new(), &create).fingerprint()? })
         });
-        draft.leaves = left.collect();
+        draft.rehearsal.leaves = left.collect();
         refused.extend(seen.refused.map(|reason| (draft.index, reason)));
     }
-    Ok((drafts, refused, None))
+    Ok(Rehearsed { drafts, refused, finding: None })
 }
 
 /// The table that the server leaves, where the rules foresee another one.
@@ -86,7 +97,7 @@ fn other(draft: &Draft, shown: &PlayResults, catalog: &Catalog) -> Option<(Strin
     let seen = shown.get(&draft.index)?;
     let (name, create) = seen.leaves.iter().find(|(name, _)| name.table == foreseen.name)?;
     let left = Table::shown(create, &name.database, &catalog.settings, foreseen)?;
-    (!left.same_outline(foreseen)).then(|| (draft.sql.clone(), left))
+    (!left.same_outline(foreseen)).then(|| (draft.source.sql.clone(), left))
 }
 
 /// Without the empty copies the rules alone say what the server will do.

@@ -26,9 +26,15 @@ pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &
             let taken = gone.iter().filter(|(index, thing)| *index == draft.index && !matches!(thing, Thing::Width(_)));
             let mut things: Vec<Thing> = taken.map(|(_, thing)| thing.clone()).collect();
             let takes = !things.is_empty();
-            if draft.rolling.compatibility.conditions.iter().any(|condition| UNUSED.contains(&condition.code.as_str()))
+            if draft
+                .methods
+                .rolling
+                .compatibility
+                .conditions
+                .iter()
+                .any(|condition| UNUSED.contains(&condition.code.as_str()))
             {
-                let table = draft.tables.first();
+                let table = draft.effect.tables.first();
                 things.extend(
                     table.into_iter().flat_map(|table| draft.columns.iter().map(|name| Thing::column(table, name))),
                 );
@@ -48,7 +54,7 @@ pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &
     }
     let known = known(&seen.before);
     for (draft, (wanted, takes)) in drafts.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
-        let home = draft.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
+        let home = draft.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
         let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
         digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
@@ -56,7 +62,7 @@ pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &
         if *takes && !found.is_empty() {
             draft.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
         }
-        for condition in &mut draft.rolling.compatibility.conditions {
+        for condition in &mut draft.methods.rolling.compatibility.conditions {
             if UNUSED.contains(&condition.code.as_str()) {
                 condition.text = format!("{} {summary}", condition.text);
             }

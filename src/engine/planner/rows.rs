@@ -27,15 +27,15 @@ pub(super) async fn ask(
     wish: &Choices<'_>,
 ) -> (Vec<Reason>, Option<Reason>) {
     let end = Instant::now() + wish.check_timeout;
-    let guard = draft.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
+    let guard = draft.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
     // What the user wrote is only evaluated where it reads.
     let does = |check: &DataCheck| beyond_reading(&check.all, draft.dialect);
     let checks =
-        draft.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
+        draft.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
     let questions: Vec<(Option<&DataCheck>, String)> =
         guard.map(|guard| (None, guard.to_owned())).into_iter().chain(checks).collect();
     let answers: Vec<Result<Rows, ClusterError>> = stream::iter(questions.iter().map(async |(check, sql)| {
-        let settings = check.filter(|check| check.as_written).map(|_| draft.session.as_slice());
+        let settings = check.filter(|check| check.as_written).map(|_| draft.source.session.as_slice());
         question(connector, node, sql, (draft, settings), end).await
     }))
     .buffered(AT_ONCE)
@@ -43,7 +43,7 @@ pub(super) async fn ask(
     .await;
     let accepted = wish.accepted.iter().any(|code| code == ROWS_UNCHECKED);
     let (mut found, mut misfit) = (Vec::new(), None);
-    for check in draft.data_checks.iter().filter(|_| !accepted) {
+    for check in draft.data.data_checks.iter().filter(|_| !accepted) {
         found.extend(does(check).map(|does| unasked(check, &format!("the question {does}"))));
     }
     for ((check, sql), answer) in questions.into_iter().zip(answers) {
@@ -80,7 +80,7 @@ pub(super) async fn rule_out_copies(
 ) -> bool {
     let mut ruled_out = false;
     for (planned, draft) in plan.statements.iter().zip(drafts) {
-        let checks = match (&planned.new_column, draft.rows_met.today.as_deref().zip(draft.after.as_deref())) {
+        let checks = match (&planned.new_column, draft.data.rows_met.today.as_deref().zip(draft.after.as_deref())) {
             (_, None) => continue,
             (Some(shadow), _) => shadow.irregular.clone(),
             (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
@@ -88,14 +88,14 @@ pub(super) async fn rule_out_copies(
         };
         let end = Instant::now() + wish.check_timeout;
         for check in checks {
-            let rows = question(connector, node, &check.sql, (draft, Some(&draft.session)), end).await;
+            let rows = question(connector, node, &check.sql, (draft, Some(&draft.source.session)), end).await;
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
-            draft.copy = Some(Err(vec![Reason::new("copy-values", text)]));
-            draft.alternatives.retain(|other| other.code != COPY_TOOL);
-            if draft.new_column.take().is_some() {
-                draft.no_shadow = Some(format!("there are {found}"));
+            draft.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
+            draft.methods.alternatives.retain(|other| other.code != COPY_TOOL);
+            if draft.methods.new_column.take().is_some() {
+                draft.methods.no_shadow = Some(format!("there are {found}"));
             }
             ruled_out = true;
             break;
@@ -117,7 +117,7 @@ async fn question(
             // What the user wrote means here what it will mean in the statement: `"x"` is a text, or a name.
             session.query("SET SESSION sql_mode = @@GLOBAL.sql_mode").await?;
             for set in settings {
-                let _ = trial::set(session, set, draft.dialect, draft.database.as_deref()).await?;
+                let _ = trial::set(session, set, draft.dialect, draft.source.database.as_deref()).await?;
             }
         }
         session.ask(sql, end.saturating_duration_since(Instant::now())).await

@@ -35,8 +35,8 @@ pub(super) async fn check(
     let mut database = None;
     let mut read_as = None;
     for draft in drafts {
-        if draft.database != database {
-            database.clone_from(&draft.database);
+        if draft.source.database != database {
+            database.clone_from(&draft.source.database);
             // Without a default database the parser stops at the first name that lacks one. A database that is only
             // made by this very plan is not there yet; then it stops at that name, which is no syntax error.
             if let Some(name) = &database {
@@ -48,25 +48,26 @@ pub(super) async fn check(
             _ if !draft.problems.is_empty() => continue,
             Part::Change => reads(draft),
             // The server prepares no EXECUTE.
-            Part::Rows if draft.kind == Kind::Execute => continue,
-            Part::Rows if draft.sql.len() < LONGEST => reads(draft),
+            Part::Rows if draft.effect.kind == Kind::Execute => continue,
+            Part::Rows if draft.source.sql.len() < LONGEST => reads(draft),
             // sql_mode and character sets decide how the statements after them are read.
             Part::Session => {
                 read_as = None;
-                let reason = match set(&mut session, &draft.sql, draft.dialect, draft.database.as_deref()).await {
-                    Ok(done) => done.err().map(|does| {
-                        let text = format!(
-                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
-                        );
-                        Reason::new("query-refused", text)
-                    }),
-                    Err(error) => answer(draft, Err(error))?,
-                };
+                let reason =
+                    match set(&mut session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await {
+                        Ok(done) => done.err().map(|does| {
+                            let text = format!(
+                                "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
+                            );
+                            Reason::new("query-refused", text)
+                        }),
+                        Err(error) => answer(draft, Err(error))?,
+                    };
                 unreadable.extend(reason.map(|reason| (draft.index, reason)));
                 continue;
             }
             // An unknown statement head is most likely a typing error, and the server says where it is.
-            Part::Foreign(_) if draft.kind == Kind::Unknown => reads(draft),
+            Part::Foreign(_) if draft.effect.kind == Kind::Unknown => reads(draft),
             Part::Rows | Part::LeftOut(_) | Part::Foreign(_) => continue,
         };
         if read_as != Some(draft.dialect) && !reads_alike(&mut session, draft.dialect).await? {
@@ -102,7 +103,7 @@ fn read_otherwise() -> Reason {
 
 fn reads(draft: &Draft) -> String {
     // In the server's own sql_mode, which decides how the statement is read.
-    format!("PREPARE galera_schema_reads FROM {}", hex_text(&draft.sql))
+    format!("PREPARE galera_schema_reads FROM {}", hex_text(&draft.source.sql))
 }
 
 fn syntax_error(draft: &Draft, message: &str) -> Reason {
@@ -111,16 +112,16 @@ fn syntax_error(draft: &Draft, message: &str) -> Reason {
         near(message).map_or_else(String::new, |near| format!(" near `{}`", near.lines().next().unwrap_or(near)));
     // The first sentence says what is wrong; what follows it repeats the text.
     let says = message.split("; check the manual").next().unwrap_or(message).trim_end_matches('.');
-    let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.file);
+    let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.source.file);
     Reason::new(reason_code::REFUSED_BY_SERVER, text)
 }
 
 /// The file's line and column, both 1-based, for `.. near 'TEXT' at line N`, where N counts from the statement's first
 /// line and TEXT begins at the place (and is cut after 80 characters).
 fn place(draft: &Draft, message: &str) -> (usize, usize) {
-    let Some(near) = near(message) else { return (draft.line, draft.column) };
+    let Some(near) = near(message) else { return (draft.source.line, draft.column) };
     let number = message.rsplit(" at line ").next().and_then(|tail| tail.trim().parse::<usize>().ok()).unwrap_or(1);
-    let line = draft.sql.lines().nth(number - number.min(1)).unwrap_or_default();
+    let line = draft.source.sql.lines().nth(number - number.min(1)).unwrap_or_default();
     let first = near.lines().next().unwrap_or_default();
     // The last place at which it stands is the best guess when a text repeats itself; the server says nothing better.
     let column = match line.rfind(first) {
@@ -129,7 +130,7 @@ fn place(draft: &Draft, message: &str) -> (usize, usize) {
         _ => line.chars().count(),
     };
     let before = if number <= 1 { draft.column } else { 1 };
-    (draft.line + number.max(1) - 1, before + column)
+    (draft.source.line + number.max(1) - 1, before + column)
 }
 
 fn near(message: &str) -> Option<&str> {

@@ -17,6 +17,8 @@ use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope, compare};
 
 /// What was seen of the tables.
 pub(super) struct KnownTables {
+    /// The tables that the statements name.
+    pub(super) named: Vec<TableName>,
     /// What statements are judged on.
     pub(super) catalog: Catalog,
     /// Each table where it is largest, with statistics that are not old where a node has such.
@@ -44,7 +46,9 @@ pub(super) async fn look(
     let mut catalog = Catalog::new(profile.settings.clone());
     catalog.default_database = database.map(ToOwned::to_owned);
     know_names(connector, &mut catalog).await;
+    let names: Vec<TableName> = named.tables.iter().cloned().collect();
     let mut seen = KnownTables {
+        named: names.clone(),
         before: catalog.clone(),
         catalog,
         sizes: BTreeMap::new(),
@@ -52,7 +56,6 @@ pub(super) async fn look(
         findings: Vec::new(),
         programs: None,
     };
-    let names: Vec<TableName> = named.tables.iter().cloned().collect();
     let dropped: Vec<String> = named.dropped.iter().cloned().collect();
     if names.is_empty() && dropped.is_empty() {
         seen.programs = programs::read(connector, named, profile).await;

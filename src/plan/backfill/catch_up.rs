@@ -72,11 +72,11 @@ pub(super) struct Backfill {
 
 impl Backfill {
     pub(super) fn of(draft: &Draft, shape: UpdateShape, table: &Table) -> Option<Self> {
-        let parts = draft.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
+        let parts = draft.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
         Some(Self {
-            update: ReplayedUpdate { sql: draft.sql.clone(), parts },
+            update: ReplayedUpdate { sql: draft.source.sql.clone(), parts },
             shape,
-            session: (draft.session.clone(), draft.database.clone()),
+            session: (draft.source.session.clone(), draft.source.database.clone()),
             columns: table.columns.iter().map(|column| (column.name.to_lowercase(), column.on_update_now)).collect(),
         })
     }

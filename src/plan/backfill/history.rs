@@ -88,7 +88,7 @@ impl RowHistory {
 
     /// Follows a row change. `catalog` is what it finds.
     pub(in crate::plan) fn rows(&mut self, draft: &Draft, change: Option<&Change>, catalog: &Catalog) {
-        let database = draft.database.as_deref();
+        let database = draft.source.database.as_deref();
         let named = change.map(|change| tables(&change.named, database)).unwrap_or_default();
         let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
@@ -96,12 +96,12 @@ impl RowHistory {
             |name: &TableName| catalog.table(Some(&name.database), &name.table).table().filter(|it| !it.incomplete);
         let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
         let known: Known = named.iter().filter_map(|name| Some((lower(name), columns(table(name)?)))).collect();
-        let shape = change.and_then(|change| UpdateShape::of(change, &draft.sql, draft.dialect));
+        let shape = change.and_then(|change| UpdateShape::of(change, &draft.source.sql, draft.dialect));
         let reading = Reading { dialect: draft.dialect, database, known: &known };
         let reads = match (change, &shape) {
             (Some(change), _) if change.lists => Uses::default(),
             (_, Some(shape)) => uses(&shape.reads, &reading),
-            _ => uses(&draft.sql, &reading),
+            _ => uses(&draft.source.sql, &reading),
         };
         let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
         let own = changed.first().and_then(table);
@@ -329,7 +329,7 @@ mod tests {
             }
             None => format!("fence {} {}-{}", watch.table.table, watch.from, watch.until),
         };
-        drafts.into_iter().flat_map(|draft| draft.watches).map(shown).collect::<Vec<_>>().join(", ")
+        drafts.into_iter().flat_map(|draft| draft.backfill.watches).map(shown).collect::<Vec<_>>().join(", ")
     }
 
     #[test]

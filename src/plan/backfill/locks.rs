@@ -11,7 +11,7 @@ use crate::sql::{Dialect, comma_separated, tokens};
 /// Gives the last statement under each lock its watches. `today` is what clients know.
 pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
     for start in 0..drafts.len() {
-        if drafts[start].kind != Kind::LockTables {
+        if drafts[start].effect.kind != Kind::LockTables {
             continue;
         }
         let end = (start + 1..drafts.len()).find(|at| unlocks(&drafts[*at]));
@@ -28,27 +28,31 @@ pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
         };
         let (from, until) = (drafts[start].index, last.index);
         let is_known = |table: &TableName| !matches!(today.table(Some(&table.database), &table.table), Lookup::Absent);
-        let Draft { sql, dialect, database, .. } = &drafts[start];
-        let tables = locked_tables(sql, *dialect, database.as_deref()).into_iter().filter(is_known);
+        let Draft { source, dialect, .. } = &drafts[start];
+        let tables = locked_tables(&source.sql, *dialect, source.database.as_deref()).into_iter().filter(is_known);
         let watches: Vec<WantedWatch> = tables.map(|table| WantedWatch::of_lock(table, from, until)).collect();
-        drafts[until - 1].watches.extend(watches);
+        drafts[until - 1].backfill.watches.extend(watches);
     }
 }
 
 /// Whether the server gives the locks back at this statement.
 fn unlocks(draft: &Draft) -> bool {
-    let begins =
-        || tokens(&draft.sql, draft.dialect).first().is_some_and(|word| word.is_any(&draft.sql, &["BEGIN", "START"]));
-    matches!(draft.kind, Kind::LockTables | Kind::UnlockTables) || draft.kind == Kind::Transaction && begins()
+    let begins = || {
+        tokens(&draft.source.sql, draft.dialect)
+            .first()
+            .is_some_and(|word| word.is_any(&draft.source.sql, &["BEGIN", "START"]))
+    };
+    matches!(draft.effect.kind, Kind::LockTables | Kind::UnlockTables)
+        || draft.effect.kind == Kind::Transaction && begins()
 }
 
 /// Whether a write of a client between this statement and another one could matter. It does not for the rows of a dump, and the
 /// DISABLE KEYS around them.
 fn rests_on_lock(draft: &Draft) -> bool {
     match draft.part {
-        Part::Rows => !draft.lists || draft.rows.as_ref().is_some_and(|rows| rows.needs_session),
+        Part::Rows => !draft.backfill.lists || draft.backfill.rows.as_ref().is_some_and(|rows| rows.needs_session),
         Part::Change => !draft.switches_keys,
-        _ => draft.steps.iter().any(|step| !step.constant),
+        _ => draft.source.steps.iter().any(|step| !step.constant),
     }
 }
 

@@ -133,8 +133,8 @@ pub(in crate::plan) fn units(drafts: &mut [Draft]) {
     for session in drafts.split_mut(ends) {
         let mut last = None;
         for draft in session.iter_mut() {
-            let (index, few, length) = (draft.index, draft.few, draft.sql.len());
-            let Some(rows) = &mut draft.rows else { continue };
+            let (index, few, length) = (draft.index, draft.backfill.few, draft.source.sql.len());
+            let Some(rows) = &mut draft.backfill.rows else { continue };
             let open = rows.transaction;
             let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
             if let Some(last) = last.take().filter(|last: &Unit| last.takes(&unit)) {

@@ -42,7 +42,7 @@ enum Outcome {
 
 /// Gives the statements the watches that these drafts want, or refuses a statement before which writes would be lost.
 pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
-    let all = drafts.iter().flat_map(|draft| draft.watches.iter().map(move |wanted| (draft, wanted)));
+    let all = drafts.iter().flat_map(|draft| draft.backfill.watches.iter().map(move |wanted| (draft, wanted)));
     for (number, (draft, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
         let outcome = wanted.outcome(number, draft.new_trigger, within, situation);
@@ -101,11 +101,13 @@ impl WantedWatch {
         if let Some(reason) = situation.no_triggers.get(&self.table) {
             return Some(reason.text.clone());
         }
-        let of_it = within.iter().filter(|one| one.rows.is_none() && one.tables.contains(&self.table));
+        let of_it = within.iter().filter(|one| one.rows.is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
             let what = match one.method {
                 Method::PtOsc => "is copied by pt-online-schema-change",
-                _ if one.names.iter().any(|name| name.database != self.table.database) => "moves to another database",
+                _ if one.effect.names.iter().any(|name| name.database != self.table.database) => {
+                    "moves to another database"
+                }
                 _ => return None,
             };
             Some(format!("The table {what} in statement {}, and can have no triggers then.", one.index))

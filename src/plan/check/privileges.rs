@@ -110,7 +110,7 @@ impl<'a> MissingGrants<'a> {
         statement: &'a PlannedStatement,
         made: &BTreeSet<(String, String)>,
     ) {
-        for need in &statement.needs {
+        for need in &statement.effect.needs {
             // Whoever makes a routine may drop it.
             let own = need.any.iter().any(|right| match &right.on {
                 Level::Routine { kind, name } => made.contains(&(kind.clone(), name.to_string())),
@@ -243,8 +243,10 @@ fn reason(when: &When) -> &'static str {
 /// The routine that a statement makes: its kind in upper case, and `db.name`.
 fn makes(statement: &PlannedStatement) -> Option<(String, String)> {
     use Kind as K;
-    let makes =
-        matches!(statement.kind, K::CreateProcedure | K::CreateFunction | K::CreatePackage | K::CreatePackageBody);
-    let kind = makes.then(|| routine_word(statement.kind))?;
-    Some((kind.to_owned(), statement.object.clone()?))
+    let makes = matches!(
+        statement.effect.kind,
+        K::CreateProcedure | K::CreateFunction | K::CreatePackage | K::CreatePackageBody
+    );
+    let kind = makes.then(|| routine_word(statement.effect.kind))?;
+    Some((kind.to_owned(), statement.effect.object.clone()?))
 }

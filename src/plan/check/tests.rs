@@ -409,7 +409,7 @@ fn what_a_roll_takes_besides_its_statement_depends_on_version_log_window_and_pol
 fn needing(kind: Kind, needs: Vec<Need>) -> Plan {
     let mut plan = rolling_plan();
     let statement = &mut plan.statements[0];
-    (statement.method, statement.kind, statement.needs) = (Method::Toi, kind, needs);
+    (statement.method, statement.effect.kind, statement.effect.needs) = (Method::Toi, kind, needs);
     plan
 }
 
@@ -430,7 +430,8 @@ fn any_one_of_several_rights_will_do_and_what_cannot_be_told_is_said() {
     }
     // Whoever makes it may drop it.
     let mut made = plan.statements[0].clone();
-    (made.kind, made.object, made.needs) = (Kind::CreateProcedure, Some("app.p".to_owned()), Vec::new());
+    (made.effect.kind, made.effect.object, made.effect.needs) =
+        (Kind::CreateProcedure, Some("app.p".to_owned()), Vec::new());
     plan.statements.insert(0, made);
     assert!(lacks(&plan, OLD, &[], &[], |_| {}).is_empty());
     let reads = need(&[("SELECT", Level::Everything)], When::Always, Some("what its query reads"));

@@ -11,7 +11,7 @@ const DUMP: &str = "CREATE TABLE t (id INT NOT NULL, a INT, b VARCHAR(20), d DEC
 fn questions(statements: &str) -> Vec<DataCheck> {
     let profile = ServerProfile::of("10.11.19".parse().unwrap());
     let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
-    drafted(statements, "app", &mut catalog, &profile).pop().unwrap().data_checks
+    drafted(statements, "app", &mut catalog, &profile).pop().unwrap().data.data_checks
 }
 
 /// What the last of these statements asks, by code, with `?` where the question cannot be put.
@@ -241,7 +241,7 @@ fn wide_characters_make_members_unreadable() {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(table, profile.settings.clone());
         let drafts = drafted(format!("ALTER TABLE e {clause}"), "app", &mut catalog, &profile);
-        let codes: Vec<&str> = drafts[0].data_checks.iter().map(|check| check.code).collect();
+        let codes: Vec<&str> = drafts[0].data.data_checks.iter().map(|check| check.code).collect();
         assert_eq!(codes, expected, "{clause}");
     }
 }

@@ -69,14 +69,14 @@ pub(super) fn title(story: &Story, plan: Option<&Plan>) -> String {
         return chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect());
     };
     let sent: Vec<_> = plan.statements.iter().filter(|statement| statement.touches_cluster()).collect();
-    let mut objects: Vec<&str> = sent.iter().filter_map(|statement| statement.object.as_deref()).collect();
+    let mut objects: Vec<&str> = sent.iter().filter_map(|statement| statement.effect.object.as_deref()).collect();
     objects.dedup();
     let mut methods: Vec<&str> = sent.iter().map(|statement| method(statement.method)).collect();
     methods.dedup();
     match (&sent[..], &objects[..]) {
         ([only], _) => {
-            let kind = only.kind.name().replace('_', " ").to_uppercase();
-            let object = only.object.as_deref().unwrap_or_default();
+            let kind = only.effect.kind.name().replace('_', " ").to_uppercase();
+            let object = only.effect.object.as_deref().unwrap_or_default();
             format!("{kind} {object}, {}", method(only.method))
         }
         (_, [only]) => format!("{} on {only}", count(sent.len(), "change")),

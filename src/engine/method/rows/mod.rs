@@ -169,7 +169,9 @@ async fn needs_parts(
 ) -> Result<bool, ClusterError> {
     open.reach(cx, statement).await?;
     let most = rows.whole_up_to.unwrap_or(FEW);
-    if attempt < TRIES_WHOLE && looks_at_few(&mut open.session, &statement.execute, &statement.tables, most).await {
+    if attempt < TRIES_WHOLE
+        && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
+    {
         return Ok(false);
     }
     let Some(why) = parts::objection(cx, &mut open.session, statement).await? else { return Ok(true) };

@@ -35,7 +35,7 @@ pub(in crate::engine) async fn until_few(
     let mut session = MigrationSession::beside(cx, statement).await?.session;
     session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").await?;
     let parts = match &again.parts {
-        Some(parts) if !looks_at_few(&mut session, &again.sql, &statement.tables, FEW_ROWS).await => Some(parts),
+        Some(parts) if !looks_at_few(&mut session, &again.sql, &statement.effect.tables, FEW_ROWS).await => Some(parts),
         _ => None,
     };
     let (mut changed, mut before) = (0, u64::MAX);

@@ -1,0 +1,125 @@
+//! The nodes as a plan finds them.
+
+use std::time::{Duration, Instant};
+
+use super::rates;
+use crate::cluster::{ClusterError, Connector, facts};
+use crate::config::Settings;
+use crate::ddl::ServerProfile;
+use crate::engine::twin;
+use crate::failure::Failure;
+use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes, unseen_nodes};
+use crate::plan::writer::roll_order;
+use crate::plan::{Rates, Rolling, check};
+
+/// How long rates are watched. Short, because every plan waits for it; long enough to see a cluster that stands still.
+const SAMPLE: Duration = Duration::from_millis(40);
+/// How long they are watched before a plan is refused for flow control, of which one pause of some milliseconds fills the
+/// short sample.
+const LONGER: Duration = Duration::from_millis(500);
+
+/// The nodes as they are, and how fast they were.
+pub(super) struct ClusterState {
+    pub(super) nodes: Vec<NodeObservation>,
+    /// The nodes' names.
+    pub(super) order: Vec<String>,
+    /// The node that is asked what any node can say.
+    pub(super) spare: String,
+    pub(super) rates: Rates,
+}
+
+impl ClusterState {
+    /// # Errors
+    /// No node answers (exit 4).
+    pub(super) async fn observe(
+        connector: &Connector,
+        settings: &Settings,
+        patience: Duration,
+    ) -> Result<Self, Failure> {
+        connector.waits_for("looking at the nodes");
+        let clean = twin::clean(connector);
+        let (nodes, rates, ()) =
+            tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
+        reference(&nodes)?;
+        Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
+    }
+}
+
+/// Looks at all nodes, with rates over `sample` at least. Rates that speak against a change are taken again over a longer time,
+/// and as often as `patience` allows.
+pub(crate) async fn observe(connector: &Connector, sample: Duration, patience: Duration) -> Vec<NodeObservation> {
+    let mut nodes = facts::observe_all(connector, sample).await;
+    calm(connector, &mut nodes, patience).await;
+    nodes
+}
+
+/// Watches nodes that are strained for longer, and as often as `patience` allows.
+async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Duration) {
+    let begun = Instant::now();
+    while check::is_strained(nodes) {
+        facts::watch_all(connector, nodes, LONGER).await;
+        if begun.elapsed() >= patience {
+            break;
+        }
+        connector.waits_for("waiting for the nodes to catch up");
+    }
+}
+
+pub(super) fn rolling(nodes: &[NodeObservation]) -> Rolling {
+    Rolling::Nodes(seen_nodes(nodes).count())
+}
+
+/// A node that answers, whose settings stand for all: a check says where they differ.
+pub(super) fn reference(nodes: &[NodeObservation]) -> Result<&NodeFacts, Failure> {
+    seen_nodes(nodes).next().map(|(_, facts)| facts).ok_or_else(|| nobody_answers(nodes))
+}
+
+/// The smallest buffer pool of all nodes, in bytes.
+pub(super) fn memory(nodes: &[NodeObservation]) -> Option<f64> {
+    let pools =
+        nodes.iter().filter_map(|node| node.facts.as_ref().ok()?.global("innodb_buffer_pool_size")?.parse().ok());
+    pools.reduce(f64::min)
+}
+
+fn nobody_answers(nodes: &[NodeObservation]) -> Failure {
+    let failure = Failure::unobservable("No node of the cluster could be asked. Nothing was changed.");
+    unseen_nodes(nodes).into_iter().fold(failure, |failure, (names, why)| failure.hint(format!("{names}: {why}.")))
+}
+
+pub(super) fn unseen(error: ClusterError) -> Failure {
+    Failure::unobservable(format!("{error} Nothing was changed."))
+}
+
+/// The settings of a node that decide what statements do there.
+pub(super) fn profile(server: &NodeFacts) -> ServerProfile {
+    let mut profile = ServerProfile::of(server.version);
+    for (name, value) in &server.globals {
+        profile.set(name, value);
+    }
+    profile.settings.charset = server.global("character_set_server").map(ToOwned::to_owned);
+    profile.settings.collation = server.global("collation_server").map(ToOwned::to_owned);
+    profile
+}
+
+/// The node that writes least, of those on which the account can make scratch databases.
+fn spare(nodes: &[NodeObservation]) -> String {
+    let load = |facts: &NodeFacts| if check::may_write(facts) { facts.rates.replicated } else { f64::INFINITY };
+    let least = seen_nodes(nodes).min_by(|(_, one), (_, other)| load(one).total_cmp(&load(other)));
+    least.map(|(name, _)| name.to_owned()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::facts::{Unseen, healthy};
+
+    #[test]
+    fn the_node_that_is_asked_answers_takes_scratch_databases_and_writes_least() {
+        let mut nodes = ["n1", "n2", "n3", "n4"].map(healthy);
+        nodes[0].facts = Err(Unseen { why: "down".to_owned(), grant: None });
+        nodes[1].facts.as_mut().unwrap().rates.replicated = 9.0;
+        nodes[2].facts.as_mut().unwrap().globals.insert("read_only".to_owned(), "ON".to_owned());
+        assert_eq!(spare(&nodes), "n4");
+        assert_eq!(spare(&nodes[..3]), "n2");
+    }
+}

@@ -1,0 +1,90 @@
+//! Runs the checks of `plan::check` on what a plan has seen, and says what their findings mean for a command.
+
+use std::collections::BTreeMap;
+
+use super::cluster_state::{rolling, unseen};
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::config::Settings;
+use crate::engine::method::pt_osc;
+use crate::failure::Failure;
+use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
+use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen_nodes};
+use crate::plan::{Plan, Situation, build, check};
+
+/// What the checks of a stage say.
+pub(super) async fn checked(
+    stage: Stage,
+    connector: &Connector,
+    settings: &Settings,
+    plan: &Plan,
+    nodes: &[NodeObservation],
+    (tables, sizes): (&[TableName], BTreeMap<TableName, TableFacts>),
+) -> Result<Vec<Finding>, Failure> {
+    let copying = match plan.statements.iter().any(|statement| statement.copy.is_some()) {
+        true => Some(copying(connector, nodes, plan, sizes).await.map_err(unseen)?),
+        false => None,
+    };
+    let balancers = settings.balancers.len();
+    let input = CheckInput { nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
+    Ok(check::run(stage, &input))
+}
+
+/// What a plan that copies tables needs to know besides.
+async fn copying(
+    connector: &Connector,
+    nodes: &[NodeObservation],
+    plan: &Plan,
+    tables: BTreeMap<TableName, TableFacts>,
+) -> Result<CopyFacts, ClusterError> {
+    let mut leftovers = BTreeMap::new();
+    if let Some((node, _)) = seen_nodes(nodes).next() {
+        let look = async |session: &mut Session| {
+            for copy in plan.statements.iter().filter_map(|statement| statement.copy.as_ref()) {
+                let left = pt_osc::leftovers(session, copy).await?;
+                leftovers.insert(TableName::new(&copy.database, &copy.table), left);
+            }
+            Ok(())
+        };
+        connector.look(connector.node(node)?, look).await?;
+    }
+    Ok(CopyFacts { tool: pt_osc::tool_version().await, tables, leftovers })
+}
+
+/// The failure that findings mean for a command that wants to change something; `None` when all of them passed.
+pub fn failure(findings: &[Finding]) -> Option<Failure> {
+    let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= Verdict::Failed).collect();
+    let (first, rest) = bad.split_first()?;
+    // What could not be seen comes first: what else was found may follow from it.
+    let saw = &first.saw;
+    let mut failure = match check::worst(findings) {
+        Verdict::Unseen => Failure::unobservable(format!("Not enough is known to go on: {saw} Nothing was changed.")),
+        _ => Failure::refused(format!("The cluster is not ready for a schema change: {saw} Nothing was changed.")),
+    };
+    if !first.advice.is_empty() {
+        failure = failure.hint(first.advice.clone());
+    }
+    for finding in rest {
+        failure = failure.hint(format!("Also [{}]: {} {}", finding.check, finding.saw, finding.advice));
+    }
+    Some(failure.next("schema status"))
+}
+
+/// What would hold up a schema change now, whichever it is: the checks that look at the cluster and at no statement.
+pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding> {
+    let names: Vec<String> = nodes.iter().map(|node| node.node.clone()).collect();
+    let version = seen_nodes(nodes).next().map_or_else(String::new, |(_, facts)| facts.version_text.clone());
+    let any = Situation::new(&version, &settings.policy, &settings.journal.database);
+    let plan = build(Vec::new(), &Situation { rolling: rolling(nodes), nodes: &names, ..any });
+    let balancers = settings.balancers.len();
+    let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
+    let mut findings = check::run(Stage::Plan, &input);
+    // Whichever change it is may have to roll.
+    for name in &names {
+        let leaves = CheckInput { leaving: Some(name), ..input };
+        let of_a_roll =
+            check::run(Stage::BeforeNode, &leaves).into_iter().filter(|finding| finding.check == check::QUORUM);
+        findings.extend(of_a_roll.map(|finding| Finding { verdict: finding.verdict.min(Verdict::Warned), ..finding }));
+    }
+    findings.retain(|finding| finding.verdict > Verdict::Limited);
+    findings
+}

@@ -1,0 +1,84 @@
+//! How many rows a row change touches, as the server expects it. That decides between one transaction and chunks.
+
+use std::time::Duration;
+
+use crate::cluster::{Connector, Node, Session, quote_name};
+use crate::engine::trial;
+use crate::plan::facts::TableName;
+use crate::plan::{Draft, ONE_TRANSACTION, Part, beyond_reading};
+use crate::queries::written_rows;
+use crate::sql::Dialect;
+
+/// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
+/// those of views, so it is not asked where one may do more than read.
+pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName], most: u64) -> bool {
+    if !only_reads(session, sql, tables).await {
+        return false;
+    }
+    let Ok(plan) = session.one(&format!("EXPLAIN {sql}"), trial::LIMIT).await else { return false };
+    let looked = plan.iter().filter_map(|row| row.get::<Option<u64>>("rows").ok().flatten());
+    // A table that is joined is looked at for each row of the one before it.
+    let all = looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul);
+    all.is_some_and(|looked| looked <= most)
+}
+
+/// Whether what a statement evaluates only reads. A view may call any function, so none is among the tables.
+async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
+    /// Longer ones hold rows of a dump.
+    const LONGEST: usize = 1_000_000;
+    const VIEW: &str =
+        "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ? AND table_type LIKE '%VIEW'";
+    let mode = session.query("SELECT @@SESSION.sql_mode").await.and_then(|rows| rows.scalar::<String>());
+    let (Ok(Some(mode)), Ok(version)) = (mode, session.version()) else { return false };
+    let dialect = Dialect::new(version).with_sql_mode(&mode);
+    if sql.len() > LONGEST || beyond_reading(sql, dialect).is_some() {
+        return false;
+    }
+    for table in tables {
+        match session.query_with(VIEW, (&table.database, &table.table)).await {
+            Ok(rows) if rows.is_empty() => {}
+            _ => return false,
+        }
+    }
+    true
+}
+
+/// Whether a statement writes so few rows that one transaction will do, however many it reads.
+async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], limit: Duration) -> bool {
+    let Some(query) = written_rows(&draft.source.sql, draft.dialect) else { return false };
+    if !only_reads(session, &query, tables).await {
+        return false;
+    }
+    let one_too_many = format!("({query}) LIMIT 1 OFFSET {ONE_TRANSACTION}");
+    session.ask(&one_too_many, limit).await.is_ok_and(|rows| rows.is_empty())
+}
+
+/// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
+/// size of the table counts.
+pub(super) async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], most: u64, limit: Duration) {
+    let is_wanted = |draft: &Draft| draft.part == Part::Rows && !draft.backfill.few;
+    let Some(last) = drafts.iter().rposition(is_wanted) else { return };
+    let mut session = connector.session(node).await.ok();
+    let mut database = None;
+    for draft in &mut drafts[..=last] {
+        let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
+        if let Some(name) = draft.source.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
+            // One that is not there yet has no rows to count either.
+            let _ = session.query(&format!("USE {}", quote_name(name))).await;
+            database = Some(name.clone());
+        }
+        if draft.part == Part::Session {
+            let _ = trial::set(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await;
+        }
+        if !is_wanted(draft) {
+            continue;
+        }
+        let tables: Vec<TableName> = draft.effect.tables.iter().chain(&draft.mentions).cloned().collect();
+        draft.backfill.few = looks_at_few(session, &draft.source.sql, &tables, most).await
+            || draft.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
+                && writes_few(session, draft, &tables, limit).await;
+    }
+    if let Some(session) = session {
+        session.close().await;
+    }
+}

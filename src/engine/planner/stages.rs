@@ -1,0 +1,245 @@
+//! The stages of planning on a live cluster, in the order in which they run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
+use super::played::{Rehearsed, played};
+use super::tables::KnownTables;
+use super::{
+    Choices, basis, clients, dependents, guards, keep, nodes, preflight, queries, row_count, rows, syntax, tables,
+    unreadable,
+};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::config::Settings;
+use crate::ddl::model::Catalog;
+use crate::ddl::{Reason, ServerProfile};
+use crate::engine::follow::follow;
+use crate::engine::method::pt_osc;
+use crate::failure::Failure;
+use crate::migration::{Direction, Text};
+use crate::plan::check::{Finding, Stage, Verdict};
+use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
+use crate::plan::{
+    Draft, Drafter, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards, UnqualifiedName,
+    WantedWatch, accounts, build, defer_row_checks, whole_up_to,
+};
+
+/// How long a run that is to begin waits for nodes that have to catch up first.
+const CATCH_UP: Duration = Duration::from_secs(20);
+
+/// What every stage works with.
+pub(super) struct Planning<'a> {
+    connector: &'a Connector,
+    settings: &'a Settings,
+    choices: Choices<'a>,
+    cluster: ClusterState,
+    /// The node whose settings stand for all: a check says where they differ.
+    server: NodeFacts,
+    pub(super) profile: ServerProfile,
+    /// The node that is asked what any node can say.
+    spare: &'a Node,
+    /// The account, where it cannot run the plan and no other is configured that can.
+    read_only_account: Option<String>,
+}
+
+/// What the cluster has against statements or methods. [`Situation`] explains each.
+#[derive(Default)]
+pub(super) struct Obstacles {
+    of_statements: BTreeMap<usize, Vec<Reason>>,
+    misfits: BTreeMap<usize, Reason>,
+    unguardable: BTreeMap<usize, Reason>,
+    no_triggers: BTreeMap<TableName, Reason>,
+}
+
+impl<'a> Planning<'a> {
+    /// Reads the state of every node.
+    pub(super) async fn observe(
+        connector: &'a Connector,
+        settings: &'a Settings,
+        choices: Choices<'a>,
+    ) -> Result<Self, Failure> {
+        let to_run = choices.stage == Stage::BeforeRun;
+        let mut cluster =
+            ClusterState::observe(connector, settings, if to_run { CATCH_UP } else { Duration::ZERO }).await?;
+        let read_only = seen_nodes(&cluster.nodes).find(|(_, facts)| accounts::is_read_only(facts));
+        let read_only = read_only.map(|(_, facts)| facts.account.clone()).filter(|_| !to_run);
+        if settings.changed_by_another && !to_run || read_only.is_some() {
+            accounts::as_changer(&mut cluster.nodes);
+        }
+        let server = reference(&cluster.nodes)?.clone();
+        let (profile, spare) = (profile(&server), connector.node(&cluster.spare).map_err(unseen)?);
+        let read_only_account = read_only.filter(|_| !settings.changed_by_another);
+        Ok(Self { connector, settings, choices, cluster, server, profile, spare, read_only_account })
+    }
+
+    /// Finds out what calls, blocks and prepared texts run. With `--read-only` it may not: it writes in scratch databases.
+    pub(super) async fn expand_calls(&self, texts: &[Text], way: Direction, database: Option<&str>) -> Vec<Text> {
+        let mut texts = texts.to_vec();
+        if !self.settings.read_only
+            && let Err(error) =
+                follow(self.connector, self.spare, &mut texts, way, database, &self.profile.settings).await
+        {
+            tracing::warn!("The statements that the migration calls or prepares could not be read. {error}");
+        }
+        texts
+    }
+
+    /// Reads the definitions and sizes of what the statements name.
+    pub(super) async fn read_tables(&self, named: Named, database: Option<&str>) -> Result<KnownTables, Failure> {
+        if let Some(unqualified) = &named.unqualified {
+            return Err(self.without_database(unqualified).await);
+        }
+        self.connector.waits_for("reading the tables concerned");
+        Ok(tables::look(self.connector, &named, &self.profile, database).await)
+    }
+
+    /// Finds the statements that keep what the migration drops.
+    pub(super) async fn keep_dropped(&self, drafter: &Drafter<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
+        keep::kept(self.connector, self.spare, self.settings, drafter, tables).await.map_err(unreadable)
+    }
+
+    /// What is known before the rows are asked. Rows and privileges stand in the way of a statement's parts as of the whole.
+    pub(super) fn situation<'s>(&'s self, sizes: &'s BTreeMap<TableName, TableFacts>) -> Situation<'s> {
+        Situation {
+            rates: self.cluster.rates,
+            rolling: rolling(&self.cluster.nodes),
+            nodes: &self.cluster.order,
+            wanted: self.choices.wanted,
+            accepted: self.choices.accepted,
+            sizes,
+            memory: memory(&self.cluster.nodes),
+            ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
+        }
+    }
+
+    /// The statements that the server's own parser refuses.
+    pub(super) async fn check_syntax(&self, drafts: &[Draft]) -> Result<BTreeMap<usize, Reason>, Failure> {
+        self.connector.waits_for("checking the syntax on a server");
+        syntax::check(self.connector, self.spare, drafts).await.map_err(unseen)
+    }
+
+    /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
+    pub(super) async fn rehearse(
+        &self,
+        tables: &KnownTables,
+        drafts: Vec<Draft>,
+        anew: impl Fn(&mut Catalog) -> Result<Vec<Draft>, Failure>,
+    ) -> Result<Rehearsed, Failure> {
+        played(self.connector, self.spare, self.settings.read_only, (&tables.before, &tables.sizes), drafts, anew).await
+    }
+
+    /// Counts the rows of row changes, and looks for rows on which a schema change would fail. `refused` is what the server
+    /// has refused without any row.
+    pub(super) async fn query_rows(
+        &self,
+        tables: &KnownTables,
+        drafts: &mut [Draft],
+        refused: BTreeMap<usize, Reason>,
+    ) -> Obstacles {
+        let (most, limit) = (whole_up_to(&self.settings.policy), self.choices.check_timeout);
+        row_count::count_rows(self.connector, self.spare, drafts, most, limit).await;
+        defer_row_checks(drafts, &tables.sizes);
+        let mut obstacles = Obstacles::default();
+        for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
+            self.connector.waits_for(format!("checking whether statement {} can run on the rows", draft.index));
+            let (found, misfit) = rows::ask(self.connector, self.spare, draft, &self.choices).await;
+            obstacles.of_statements.extend((!found.is_empty()).then_some((draft.index, found)));
+            obstacles.misfits.extend(misfit.map(|misfit| (draft.index, misfit)));
+        }
+        for (index, reason) in refused {
+            // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
+            obstacles.of_statements.entry(index).or_default().insert(0, reason);
+        }
+        obstacles
+    }
+
+    /// Finds the stored programs and recent queries that use what the migration takes away.
+    pub(super) async fn find_users(&self, tables: &mut KnownTables, drafts: &mut [Draft], obstacles: &mut Obstacles) {
+        dependents::annotate(tables, drafts, &mut obstacles.of_statements, self.choices.accepted);
+        queries::annotate(self.connector, self.settings, tables, drafts).await;
+    }
+
+    /// Finds what the nodes would refuse or not replicate, and where no guard trigger can be made.
+    pub(super) async fn check_nodes(
+        &self,
+        tables: &KnownTables,
+        drafts: &mut [Draft],
+        obstacles: &mut Obstacles,
+    ) -> Result<(), Failure> {
+        let (connector, all) = (self.connector, &self.cluster.nodes);
+        let found = nodes::obstacles(connector, self.spare, all, tables, drafts, &self.choices).await;
+        for (index, reason) in found.map_err(unseen)? {
+            obstacles.of_statements.entry(index).or_default().push(reason);
+        }
+        guards::annotate(connector, self.settings, all, tables, drafts).await;
+        obstacles.unguardable = guards::unguardable(connector, self.spare, all, tables, drafts).await;
+        let watched = drafts.iter().flat_map(|draft| &draft.backfill.watches).map(WantedWatch::table);
+        let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
+        obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
+        Ok(())
+    }
+
+    /// Decides on every statement.
+    pub(super) async fn choose_methods(
+        &self,
+        tables: &KnownTables,
+        mut drafts: Vec<Draft>,
+        obstacles: &Obstacles,
+    ) -> Plan {
+        let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
+        let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
+        let mut plan = build(drafts.clone(), &situation);
+        // The tool takes its time to say that it is there, so it is asked only where it matters.
+        let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
+        if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
+            situation.copies = true;
+            plan = build(drafts.clone(), &situation);
+        }
+        if rows::rule_out_copies(self.connector, self.spare, &plan, &mut drafts, &self.choices).await {
+            plan = build(drafts, &situation);
+        }
+        Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
+    }
+
+    /// Puts the writer last, and seals the plan.
+    pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
+        let parts = basis::rests_on(plan, &self.server, &tables.definitions);
+        clients::place(self.connector, self.settings, &self.cluster.nodes, plan).await;
+        plan.seal(parts);
+    }
+
+    /// Checks what must hold before the plan may run.
+    pub(super) async fn preflight(&self, tables: KnownTables, plan: &Plan) -> Result<Vec<Finding>, Failure> {
+        let Self { connector, settings, .. } = self;
+        connector.waits_for("checking what must hold before a change");
+        let concerned = (tables.named.as_slice(), tables.sizes);
+        let mut findings =
+            preflight::checked(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned).await?;
+        findings.extend(tables.findings);
+        findings.extend(clients::findings(connector, settings, plan).await);
+        if let Some(account) = &self.read_only_account {
+            let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
+            let advice = "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
+            findings.push(Finding::new("privileges", Verdict::Warned, saw, advice));
+        }
+        Ok(findings)
+    }
+
+    /// Names which databases have what is named without one.
+    async fn without_database(&self, unqualified: &UnqualifiedName) -> Failure {
+        let UnqualifiedName { name, place } = unqualified;
+        let failure = Failure::usage(format!("{place}: `{name}` has no database. Nothing was changed."));
+        let find = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
+            let sql =
+                "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
+            session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
+        };
+        let found = self.connector.look(self.spare, find).await.unwrap_or_default();
+        match found.as_slice() {
+            [only] => failure.hint(format!("The database `{only}` has one of that name: add `--database {only}`.")),
+            [] => failure.hint("Add `--database NAME`."),
+            several => failure.hint(format!("Add `--database NAME`. `{name}` is in {}.", several.join(", "))),
+        }
+    }
+}
