@@ -17,18 +17,19 @@
 
 // Core.
 pub mod ddl;
+pub mod dml;
 pub mod event;
 pub mod failure;
 pub mod lint;
 pub mod migration;
 pub mod plan;
-pub mod queries;
 mod reason_code;
 pub mod report;
 pub mod run;
 mod server_error;
 pub mod sql;
 mod upgrade;
+pub mod usage;
 pub mod verify;
 
 // Edges.

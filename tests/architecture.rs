@@ -50,7 +50,7 @@ const OUTSIDE: &[&str] = &[
 
 /// (file, what it names, why it may)
 const EXCEPTIONS: &[(&str, &str, &str)] =
-    &[("src/ddl/refuse/values.rs", "std::net", "an address is plain data, and its reader a function")];
+    &[("src/ddl/validate/values.rs", "std::net", "an address is plain data, and its reader a function")];
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     if folder.is_file() {

@@ -6,9 +6,9 @@
 //! Every call is set, read back and compared. `docs/dev/drains.md` has the order of a drain.
 
 mod command;
-mod empty;
+mod discover;
+mod empty_node;
 mod error;
-mod find;
 mod fleet;
 mod haproxy;
 mod idle;
@@ -24,11 +24,11 @@ use std::pin::Pin;
 
 use serde::{Deserialize, Serialize};
 
-use crate::queries::Seen;
+use crate::usage::Seen;
 
-pub use empty::{Clients, Emptied, Progress};
+pub use discover::find;
+pub use empty_node::{Clients, Emptied, Progress};
 pub use error::{Error, Trouble};
-pub use find::find;
 pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};

@@ -5,7 +5,8 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::{Global, output};
+use super::Global;
+use super::terminal::output;
 use crate::engine::now;
 use crate::failure::{ExitCode, Failure};
 use crate::report::metrics::text;

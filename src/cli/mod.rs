@@ -2,43 +2,17 @@
 //!
 //! One file per command. Each has an `Args` and a `run`.
 
-mod abort;
-mod apply;
-mod balancer;
 mod child;
-mod consent;
-mod demo;
-mod follow;
-mod help;
-mod history;
-mod init;
-mod input;
-mod lint;
-mod live;
-mod lock;
-mod mcp;
-mod metrics;
-mod migrate;
-mod output;
-mod pages;
-mod plan;
-mod planning;
-mod purge;
-mod report;
-mod restore;
-mod resume;
-mod rules;
-mod run_id;
-mod run_view;
-mod sandbox;
-mod screen;
-mod settings;
-mod status;
-mod upgrade;
-mod uses;
-mod verify;
+mod commands;
 #[cfg(test)]
-mod written_down;
+mod doc_examples_test;
+mod help;
+mod input;
+mod metrics;
+mod planning;
+mod run_id;
+mod settings;
+mod terminal;
 
 use std::future::Future;
 use std::io::IsTerminal;
@@ -52,6 +26,29 @@ use tracing_subscriber::prelude::*;
 use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
+use commands::abort;
+use commands::apply;
+use commands::balancer;
+use commands::completions_and_man;
+use commands::demo;
+use commands::history;
+use commands::init;
+use commands::lint;
+use commands::lock;
+use commands::mcp;
+use commands::migrate;
+use commands::plan;
+use commands::purge;
+use commands::report;
+use commands::restore;
+use commands::resume;
+use commands::rules;
+use commands::sandbox;
+use commands::status;
+use commands::upgrade;
+use commands::uses;
+use commands::verify;
+use terminal::output;
 
 /// Changes the schema of a MariaDB Galera cluster without stopping it.
 #[derive(Debug, Parser)]
@@ -113,9 +110,9 @@ enum Command {
     Rules(rules::Args),
     Init(init::Args),
     Mcp(mcp::Args),
-    Completions(pages::Completions),
+    Completions(completions_and_man::Completions),
     #[command(hide = true)]
-    Man(pages::Man),
+    Man(completions_and_man::Man),
 }
 
 /// Runs the program: reads the process's arguments, prints, and gives the exit code.
@@ -178,8 +175,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Rules(args) => rules::run(args, global),
         Command::Init(args) => init::run(args, global),
         Command::Mcp(args) => mcp::run(args, global),
-        Command::Completions(args) => pages::completions(&args, global),
-        Command::Man(args) => pages::man(&args, global),
+        Command::Completions(args) => completions_and_man::completions(&args, global),
+        Command::Man(args) => completions_and_man::man(&args, global),
     }
 }
 

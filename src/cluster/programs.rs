@@ -1,9 +1,10 @@
 //! Reads the texts of views, triggers, routines and events, all of one kind in one query.
 
 use super::{ClusterError, Rows, Session, quote_text};
+use crate::dml::Verb;
 use crate::plan::facts::{TableName, Unseen};
-use crate::queries::{Program, Verb};
 use crate::sql::Dialect;
+use crate::usage::Program;
 use crate::verify::{Object, ObjectKind, SYSTEM_DATABASES};
 
 /// What was seen of them.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::answer::{Form, Kind, MORE_RESULTS, Response, Step};
-use super::asked::{Asked, Prepared, PreparedText, asked};
-use super::lane::{LOOK, Lane, Reply};
+use super::backend::{LOOK, Lane, Reply};
+use super::classify::{Asked, Prepared, PreparedText, asked};
+use super::response::{Form, Kind, MORE_RESULTS, Response, Step};
 use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
+use crate::dml::{Name, SessionUse, with_row_count};
 use crate::plan::{ONE_TRANSACTION, OWN_SESSION, is_unreplicated, locked_tables};
-use crate::queries::{Name, SessionUse, with_row_count};
 use crate::server_error;
 use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
 use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
@@ -331,7 +331,7 @@ impl Client {
     async fn executes_row_change(&mut self, asked: &Asked) -> io::Result<bool> {
         let Asked::Execute(name) = asked else { return Ok(false) };
         let Some(PreparedText { text, database }) = self.prepared.named(name) else { return Ok(false) };
-        let change = crate::queries::change(&text, self.dialect);
+        let change = crate::dml::change(&text, self.dialect);
         let Some(change) = change.filter(|_| SessionUse::of(&text, self.dialect).sets.is_empty()) else {
             return Ok(false);
         };
@@ -349,7 +349,7 @@ impl Client {
         if names.is_empty() || !matches!(asked, Asked::Rows | Asked::Bulk(_)) {
             return Vec::new();
         }
-        let changed = crate::queries::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
+        let changed = crate::dml::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
         changed.into_iter().filter(|(_, table)| names.contains(&table.to_lowercase())).collect()
     }
 

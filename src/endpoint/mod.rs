@@ -4,10 +4,10 @@
 //! are. What is read are the client's commands: a schema change is handed to whoever holds the other end of
 //! [`Endpoint::requests`], and the client waits for the answer. `docs/migrate.md` has more.
 
-mod answer;
-mod asked;
+mod backend;
+mod classify;
 mod client;
-mod lane;
+mod response;
 mod retry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use lane::{Lane, Reply};
+pub(crate) use backend::{Lane, Reply};
 
 use crate::config::{Node, Tls};
 use crate::sql::{Dialect, TableName};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::answer::{AUTOCOMMIT, IN_TRANSACTION};
-use super::lane::{Lane, Reply};
+use super::backend::{Lane, Reply};
+use super::response::{AUTOCOMMIT, IN_TRANSACTION};
 use crate::server_error;
 
 /// ER_LOCK_DEADLOCK, and ER_CHECKREAD of `innodb_snapshot_isolation`.

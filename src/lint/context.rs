@@ -4,8 +4,8 @@ use crate::ddl::ServerProfile;
 use crate::ddl::ast::ObjectName;
 use crate::ddl::model::{Catalog, Settings};
 use crate::lint::stats::{TableSize, TableStats};
-use crate::queries::Gathered;
 use crate::sql::{Dialect, ServerVersion};
+use crate::usage::Gathered;
 
 /// The version that files are read for when none is given: a long-term release in the middle of those in use.
 const USUAL: ServerVersion = ServerVersion::new(10, 11, 19);

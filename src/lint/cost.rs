@@ -11,7 +11,7 @@ use std::sync::Arc;
 use foldhash::HashSet;
 
 use super::clauses::{definition_text, drops_primary_key};
-use super::earlier::Earlier;
+use super::history::known_columns::Earlier;
 use crate::ddl::ast::{
     AlterTable, Body, Clause, ColumnDef, ColumnKey, ColumnPosition, Ident, KeyDef, KeyType, Operation, Statement,
 };

@@ -3,68 +3,51 @@
 //! One rule is one file in `rules`, one page in `docs/rules` and one id. [`lint`] is pure: a text and what is known
 //! besides it go in, findings come out. Reading files, git and settings is the command line's work.
 
-mod across;
-mod ask;
 mod clauses;
-mod condition;
 mod context;
 mod cost;
-mod dml;
-mod earlier;
-mod finding;
-mod fingerprint;
-mod fix;
-mod framework;
-mod fresh;
+mod file;
+mod findings;
 mod history;
-mod inner;
-mod keyless;
-mod listed;
-mod name_changes;
-mod parsed_file;
-mod piece;
+mod row_queries;
 mod rule;
 mod rules;
 mod settings;
-mod settle;
-mod sink;
+mod stall;
 mod stats;
-mod suppress;
-mod tables;
 #[cfg(test)]
 mod testing;
-mod unique;
-mod unit;
-mod version_rows;
-mod wait;
+mod version_tables;
 
 use std::ops::Range;
 
 use foldhash::HashSet;
 
-pub use across::{drop_needless, fold_causes, fold_repeated, name_others};
-pub use ask::DataQuery;
 pub use context::Context;
 pub use cost::{Cheaper, StatementCost};
-pub use finding::{Edit, Elsewhere, Finding, LintedFile, Occurrence, Problem, Severity};
-pub(crate) use fingerprint::fingerprints;
-pub(crate) use fix::fix_in;
-pub use fix::{Fixed, fix};
+pub use file::name_changes::NameChange;
+pub use file::nested_statements::By;
+pub use file::parsed::{HistoryAccess, ParsedFile};
+pub use file::statement::Unit;
+pub use findings::finding::{Edit, Elsewhere, Finding, LintedFile, Occurrence, Problem, Severity};
+pub(crate) use findings::fingerprint::fingerprints;
+pub(crate) use findings::fix::fix_in;
+pub use findings::fix::{Fixed, fix};
+pub use findings::fold_across_files::{drop_needless, fold_causes, fold_repeated, name_others};
+pub use findings::sink::{FindingBuilder, Sink};
 pub use history::History;
-pub use inner::By;
-pub use name_changes::NameChange;
-pub use parsed_file::{HistoryAccess, ParsedFile};
+pub use row_queries::DataQuery;
 pub use rule::{Group, Rule};
 pub use rules::{RULES, find};
 pub use settings::{Level, LintConfig, PathConfig, Settings};
-pub use sink::{FindingBuilder, Sink};
+pub use stall::Wait;
 pub use stats::{TableSize, TableStats};
-pub use unit::Unit;
-pub use wait::Wait;
 
-use suppress::Ignore;
+use findings::suppress::Ignore;
 
 use crate::migration::{Direction, Migration, Program, program};
+use file::nested_statements;
+use findings::deduplicate;
 
 /// Looks at one file alone. `path` has `/` between its parts; findings come in the order of the text.
 pub fn lint(path: &str, text: &str, context: &Context, settings: &Settings) -> Vec<Finding> {
@@ -82,7 +65,7 @@ pub fn lint_in(
 ) -> Vec<Finding> {
     let mut findings = look(path, text, context, settings, turn);
     findings.retain(|finding| !finding.quiet);
-    settle::fold(text, &mut findings);
+    deduplicate::fold(text, &mut findings);
     findings
 }
 
@@ -92,7 +75,7 @@ pub fn pass(path: &str, text: &str, context: &Context, turn: HistoryAccess<'_>) 
         return turn(&mut History::doubt_all);
     }
     let migration = Migration::read(path, text, context.dialect());
-    let texts = inner::Texts::default();
+    let texts = nested_statements::Texts::default();
     let silently = &mut |follow: &mut dyn FnMut(&mut History)| {
         turn(&mut |history| {
             history.silent = true;
@@ -113,7 +96,7 @@ fn look(path: &str, text: &str, context: &Context, settings: &Settings, turn: Hi
         return not_read(&program, path, text, context, settings);
     }
     let migration = Migration::read(path, text, context.dialect());
-    let texts = inner::Texts::default();
+    let texts = nested_statements::Texts::default();
     let file = ParsedFile::read(&migration, context, &texts, turn);
     let mut sink = Sink::default();
     for rule in RULES {
@@ -127,19 +110,19 @@ fn look(path: &str, text: &str, context: &Context, settings: &Settings, turn: Hi
         let unit = file.unit_at(finding.span.start).and_then(|at| file.units.get(at));
         finding.fix = finding.fix.take().filter(|_| unit.is_none_or(Unit::is_as_written));
     }
-    findings.retain_mut(|finding| on_its_way(&file, finding) && !framework::decides(&file, finding));
+    findings.retain_mut(|finding| on_its_way(&file, finding) && !version_tables::decides(&file, finding));
     // What the server refuses in many files is weighed together, so it stays until then.
     let is_note = |finding: &Finding| finding.severity == Severity::Info && finding.rule != rules::SERVER_REFUSES.id;
     findings.iter_mut().for_each(|finding| finding.note = is_note(finding));
     // A rule that is off leaves its place to the next one; another severity only changes what is said in the end.
     findings.retain(|finding| settings.severity(finding.rule, path, finding.severity).is_some());
-    settle::choose(&file, &mut findings);
+    deduplicate::choose(&file, &mut findings);
     for finding in &mut findings {
         finding.severity = settings.severity(finding.rule, path, finding.severity).unwrap_or(finding.severity);
     }
     obey_ignores(&file, settings, &mut findings);
-    settle::absorb(&file, &mut findings);
-    settle::gather(&file, &mut findings);
+    deduplicate::absorb(&file, &mut findings);
+    deduplicate::gather(&file, &mut findings);
     name_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.

@@ -1,9 +1,9 @@
 //! What a rule is.
 
 use super::context::Context;
-use super::finding::Severity;
-use super::parsed_file::ParsedFile;
-use super::sink::Sink;
+use super::file::parsed::ParsedFile;
+use super::findings::finding::Severity;
+use super::findings::sink::Sink;
 
 /// The chapters of the list of rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

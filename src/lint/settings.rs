@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use globset::{Glob, GlobSet, GlobSetBuilder};
 use serde::Deserialize;
 
-use super::finding::Severity;
+use super::findings::finding::Severity;
 use super::rules::find;
 
 /// The `[lint]` table, as it is written.

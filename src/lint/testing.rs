@@ -1,8 +1,8 @@
 //! Short tests beside a rule.
 
-use super::inner::Texts;
-use super::parsed_file::ParsedFile;
-use super::unit::Unit;
+use super::file::nested_statements::Texts;
+use super::file::parsed::ParsedFile;
+use super::file::statement::Unit;
 use super::{Context, Finding, History, Settings, lint};
 use crate::migration::Migration;
 

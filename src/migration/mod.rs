@@ -4,6 +4,7 @@
 //! `docs/migrations.md` lists the frameworks.
 
 mod for_tests;
+mod history_system;
 mod marks;
 mod names;
 mod order;
@@ -11,7 +12,8 @@ mod placeholder;
 mod program;
 mod system;
 mod template;
-mod together;
+#[cfg(test)]
+mod tests;
 mod variants;
 
 use std::borrow::Cow;
@@ -29,10 +31,10 @@ pub use self::program::{Program, program};
 pub use self::system::Signs;
 pub(crate) use self::system::named_for;
 use self::template::Template;
-pub use self::together::Shown;
-pub(crate) use self::together::systems;
 pub use self::variants::replaced;
 use crate::sql::{self, ClientCommand, Content, Dialect, Lexer, Source, TokenKind};
+pub use history_system::Shown;
+pub(crate) use history_system::systems;
 
 /// Which way a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -445,6 +447,3 @@ fn comment_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         (body.starts_with("--") || body.starts_with('#')).then(|| (start + line.len() - body.len(), body.trim_end()))
     })
 }
-
-#[cfg(test)]
-mod tests;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::alike::runs_triggers;
-use super::alternative::{APPEND_MEMBERS, why_not_online};
-use super::backfill;
+use super::analyze::data_loss;
 use super::facts::{TableFacts, TableName};
+use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
+use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Draft, Estimate, Job, Keeps, LateCheck, Method,
     ONE_TRANSACTION, Part, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork, Situation,
-    Split, SplitStatement, TRIGGER_FAILS, TableGuards, copy_seconds, decide, loss, passes, roll_seconds, seconds,
+    Split, SplitStatement, TRIGGER_FAILS, TableGuards, backfill, copy_seconds, decide, passes, roll_seconds, seconds,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
@@ -56,7 +56,7 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
         large,
         ..rows
     });
-    let mut destroys = loss::measured(draft.data.destroys, situation);
+    let mut destroys = data_loss::measured(draft.data.destroys, situation);
     if let Some(first) = destroys.first_mut() {
         first.not_kept = draft.data.not_kept;
     }

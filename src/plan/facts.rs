@@ -8,7 +8,8 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Grant, Level, grants};
+use super::privileges::grants;
+use super::{Grant, Level};
 pub use crate::failure::Unseen;
 use crate::sql::ServerVersion;
 pub use crate::sql::TableName;

@@ -1,6 +1,6 @@
 //! A plan that `plan --out` has saved, and how the plan of today differs from it.
 
-use super::basis::{FORMAT, seal_of};
+use super::seal::{FORMAT, seal_of};
 use super::{Basis, Plan, PlannedStatement};
 use crate::sql::without_secrets;
 

@@ -9,7 +9,7 @@ use super::facts::TableName;
 use super::{LateCheck, Need, Policy, Rates, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
-use crate::queries::{Parts, Routine};
+use crate::dml::{Parts, Routine};
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
 

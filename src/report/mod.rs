@@ -1,7 +1,7 @@
 //! Findings, plans, events and verdicts become bytes. Nothing here prints; the command line does.
 
 mod fold;
-pub mod kept;
+pub mod keep_dropped;
 pub mod lint;
 pub mod live;
 pub mod metrics;

@@ -277,7 +277,7 @@ pub fn human(status: &Status, style: Style) -> String {
     }
     match &status.kept {
         Ok(kept) if kept.is_empty() => {}
-        Ok(kept) => out.push_str(&super::kept::human(kept, status.at, style)),
+        Ok(kept) => out.push_str(&super::keep_dropped::human(kept, status.at, style)),
         Err(_) if status.seen().next().is_none() => {}
         Err(why) => {
             let _ = writeln!(out, "{} what was dropped and is kept: {why}", style.bad("not seen:"));
@@ -337,7 +337,7 @@ pub fn json(status: &Status) -> Value {
         "balancers": status.balancers,
         "run": status.run.as_ref().ok().and_then(Option::as_ref).map(OpenRun::json),
         "journal_error": status.run.as_ref().err().map(|why| &why.why),
-        "kept": status.kept.as_ref().ok().map(|kept| super::kept::json(kept)),
+        "kept": status.kept.as_ref().ok().map(|kept| super::keep_dropped::json(kept)),
         "leftovers": status.leftovers,
         "contradictions": status.contradictions(),
     })

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde_json::{Value, json};
 
 use super::Style;
-use crate::queries::{Usage, Use};
+use crate::usage::{Usage, Use};
 
 /// So many queries are shown to people.
 const MOST: usize = 20;

@@ -3,7 +3,7 @@
 use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
-use super::retreat::{back_over_what_left_no_trace, retreat};
+use super::rollback::{back_over_what_left_no_trace, retreat};
 use super::state::Flight;
 use super::survey::absorb;
 use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind, Goal, Input, Place, RunPlan, State};

@@ -1,8 +1,8 @@
 //! What a survey teaches: observations win over what was remembered.
 
-use super::judge::{can_return, judge, room};
-use super::retreat::check_way_back;
+use super::rollback::check_way_back;
 use super::state::{Flight, Problem};
+use super::survey_verdict::{can_return, judge, room};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
 
 /// Takes a survey in. Afterwards the run goes on, looks again after a pause, or has a fault and another goal.
@@ -246,7 +246,7 @@ mod tests {
     use super::*;
     use crate::plan::Method;
     use crate::run::plan::{RunPass, RunStatement};
-    use crate::run::retreat::{back_over_what_left_no_trace, retreat};
+    use crate::run::rollback::{back_over_what_left_no_trace, retreat};
 
     /// One statement on one node.
     fn plan(repeatable: bool, patience: Duration) -> RunPlan {

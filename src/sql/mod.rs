@@ -4,8 +4,6 @@
 //! reads one statement as a server of the dialect's version would: what an executable comment holds is either
 //! visible or not there. `docs/dev/sql.md` has more.
 
-mod blocks;
-mod body;
 mod client;
 mod cursor;
 mod definer;
@@ -13,19 +11,17 @@ mod dialect;
 mod functions;
 mod lexer;
 mod position;
-mod program;
-mod program_statement;
 mod quote;
 mod secret;
 mod source;
 mod span;
 mod split;
 mod statement;
+mod stored_program;
 mod table_name;
 mod token_list;
 mod version;
 
-pub use body::body;
 pub(crate) use client::{UNSAFE_CHARSETS, dialect_after_set, is_for_one_node};
 pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
@@ -34,8 +30,6 @@ pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
 pub use position::{LineIndex, Position};
-pub use program::{Block, Program, Step, program};
-pub(crate) use program_statement::{ProcedureHead, ProgramStatement};
 pub(crate) use quote::{hex_text, leading_name};
 pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
@@ -45,6 +39,9 @@ pub use span::Span;
 pub(crate) use span::spliced;
 pub use split::{Content, Piece, Pieces, Script, split};
 pub use statement::{ClientCommand, Statement};
+pub(crate) use stored_program::statement::{ProcedureHead, ProgramStatement};
+pub use stored_program::statements::body;
+pub use stored_program::tree::{Block, Program, Step, program};
 pub use table_name::TableName;
 pub(crate) use token_list::{
     Parentheses, closing, comma_separated, find_outside, find_word, text_of, up_to, word_separated,

@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Dialect;
-use super::blocks::Blocks;
 use super::client::{self, ParsedCommand};
 use super::lexer::{Lexer, Token, TokenKind};
 use super::position::{LineIndex, Position};
 use super::statement::{ClientCommand, Statement};
+use super::stored_program::blocks::Blocks;
 
 /// A file that was read. It holds no pieces: they are read again each time they are asked for, so that a file of any
 /// size takes no memory besides its own.

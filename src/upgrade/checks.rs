@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::{Check, Subject};
+use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, crosses_redo_format, jump};
 use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
-use super::window::{TransferForecast, Window};
-use super::{ProviderVersion, known, packages, quorum as votes};
+use super::{ProviderVersion, known_bugs, packages, quorum as votes};
 use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, nodes_by, on_nodes, seen_node, seen_nodes};
 use crate::run::Direction;
@@ -191,7 +191,7 @@ fn known_bad(subject: &Subject) -> Check {
     for (_, node) in subject.pending() {
         let method = node.global("wsrep_sst_method").unwrap_or_default();
         let provider = ProviderVersion::read(&node.provider_version);
-        for hazard in known::hazards(node.version, subject.target.version, provider, method) {
+        for hazard in known_bugs::hazards(node.version, subject.target.version, provider, method) {
             if !found.contains(&hazard) {
                 found.push(hazard);
             }
@@ -215,7 +215,7 @@ fn removed_options(subject: &Subject) -> Check {
             continue;
         };
         let configured = configured.iter().map(String::as_str);
-        for option in known::removed_options(node.version, subject.target.version, configured) {
+        for option in known_bugs::removed_options(node.version, subject.target.version, configured) {
             gone.push(format!(
                 "{name}: {} (gone from {} on, as far as is known; {})",
                 option.name, option.removed_in, option.advice

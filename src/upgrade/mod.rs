@@ -5,8 +5,8 @@
 
 mod check;
 mod checks;
-mod ended;
-mod known;
+mod gcache;
+mod known_bugs;
 mod log;
 mod machine;
 mod packages;
@@ -16,26 +16,25 @@ mod quorum;
 mod render;
 mod series;
 mod settings;
+mod shutdown;
 mod surroundings;
 mod target;
 mod timers;
-mod window;
 
 pub(crate) use check::VerdictWord;
 pub(crate) use checks::forecast;
-pub(crate) use ended::{End, Process, end};
-pub(crate) use log::was_shut_down;
-pub(crate) use log::{BadLine, Join, LogReading, Severity, read as read_log};
-pub(crate) use machine::left_open;
-pub(crate) use machine::{Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, note};
+pub(crate) use gcache::TransferForecast;
+pub(crate) use log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
+pub(crate) use machine::{
+    Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
+};
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::spares;
 pub(crate) use render::human;
 pub(crate) use series::needs_what_fails;
 pub(crate) use settings::OwnSettings;
+pub(crate) use shutdown::{End, Process, end};
 pub(crate) use surroundings::Surroundings;
 pub(crate) use target::{Runs, Target};
-pub(crate) use timers::slow_timers;
-pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, timers_as_option};
-pub(crate) use window::TransferForecast;
+pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, slow_timers, timers_as_option};

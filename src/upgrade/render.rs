@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use super::gcache::TransferForecast;
 use super::plan::{NodePlan, UpgradePlan};
-use super::window::TransferForecast;
 use super::{Runs, Step};
 use crate::plan::check::Verdict;
 use crate::run::Direction;

@@ -1,6 +1,6 @@
 //! Which series may stand side by side in one cluster while it is upgraded.
 
-use super::window::TransferForecast;
+use super::gcache::TransferForecast;
 use crate::sql::ServerVersion;
 
 /// 10 and 11 for 10.11.

@@ -1,7 +1,7 @@
 //! The protocol between a client and a node: packets, the login, and encryption. [`Wire`] is one end of a connection.
 
-mod guard;
 mod login;
+mod password_guard;
 mod tls;
 
 use std::io;
@@ -13,8 +13,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::Address;
-pub(crate) use guard::connect;
 pub(crate) use login::{Agreed, Greeting, Login, converse, error, log_in};
+pub(crate) use password_guard::connect;
 pub(crate) use tls::Encryption;
 
 /// The longest payload of one packet; what is longer goes on in the next one.

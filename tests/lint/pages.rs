@@ -1,7 +1,7 @@
 //! Each rule has a page that says everything, and whose examples are true.
 
 use galera_schema::lint::{Context, RULES};
-use galera_schema::queries::Seen;
+use galera_schema::usage::Seen;
 
 use super::{findings, project, sorted};
 

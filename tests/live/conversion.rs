@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use galera_schema::ddl::conversion::{Conversion, conversion, lenient, stored};
 use galera_schema::ddl::model::{Applied, Catalog, ColumnType};
+use galera_schema::ddl::rewrite::safe_conversions::{Conversion, conversion, lenient, stored};
 use galera_schema::ddl::{ServerProfile, parse};
 use galera_schema::plan::facts::TableName;
 use galera_schema::plan::{Parent, Rows, data_checks};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use galera_schema::cluster::Connector;
 use galera_schema::cluster::journal::NewRun;
-use galera_schema::engine::journal_writer::{JournalError, JournalWriter};
+use galera_schema::engine::runtime::journal_writer::{JournalError, JournalWriter};
 use galera_schema::failure::{ExitCode, Failure};
 use galera_schema::run::{RunKind, RunState};
 use galera_schema::sandbox::{Error, Sandbox};

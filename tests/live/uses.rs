@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use galera_schema::plan::facts::TableName;
-use galera_schema::queries::{Known, Reading, Thing, uses};
 use galera_schema::sandbox::{Error, Node, Options, Scoped};
 use galera_schema::sql::{Dialect, ServerVersion, quote_text};
+use galera_schema::usage::{Known, Reading, Thing, references};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -17,8 +17,8 @@ use crate::support::{Ran, database, other_server, schema, shared, trial};
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
-        trial("uses::what_fails_afterwards_was_named", what_fails_afterwards_was_named),
-        trial("uses::queries_of_a_framework_are_found", queries_of_a_framework_are_found),
+        trial("references::what_fails_afterwards_was_named", what_fails_afterwards_was_named),
+        trial("references::queries_of_a_framework_are_found", queries_of_a_framework_are_found),
     ]
 }
 

@@ -10,9 +10,9 @@
 //! for the node are therefore cleared (`sticky`), and those of `use-server` rules and cookies, against which the empty
 //! node goes into maintenance (`shut`).
 
+mod discover;
 mod failover;
-mod find;
-mod shut;
+mod maintenance;
 mod socket;
 mod sticky;
 mod tables;
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use find::{recognise, sockets};
+pub(super) use discover::{recognise, sockets};
 use socket::Socket;
 use tables::{Server, admin};
 

@@ -20,7 +20,7 @@ use self::servers::{Server, ServerRow, carried, changes, quote};
 use super::password::Password;
 use super::{Balancer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
 use crate::plan::Failover;
-use crate::queries::Seen;
+use crate::usage::Seen;
 
 /// How often a change is tried where somebody else changes the same tables, and the pause in between.
 const ATTEMPTS: usize = 5;

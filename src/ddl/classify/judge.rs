@@ -3,7 +3,7 @@
 use super::decide::{self, decide};
 use super::execute::{AddedClauses, InsertAt, place, with_guard};
 use super::gather::{Change, gather, gather_unknown, reads_defaults};
-use super::history::{self, Cut};
+use super::system_time::{self, Cut};
 use super::{Moves, partition};
 use crate::ddl::ast::{Body, KeyType, Kind, Operation, PartitionOp, Statement};
 use crate::ddl::knowledge::{Fact, Known};
@@ -72,7 +72,7 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
                 }
                 return maintenance(operation, text, statement, before);
             }
-            let history = history::cut(&operations, before, text);
+            let history = system_time::cut(&operations, before, text);
             // The server takes neither ALGORITHM nor LOCK here, and moves nothing.
             if history == Some(Cut::Kept) {
                 return plain(Some(Algorithm::Instant), Moves::Nothing, text);
@@ -97,7 +97,7 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             if history == Some(Cut::Unknown) {
                 judgement.certain = false;
                 text.clone_into(&mut judgement.execute);
-                judgement.reasons.push(Reason::new(reason_code::MISSING_FACT, history::UNKNOWN));
+                judgement.reasons.push(Reason::new(reason_code::MISSING_FACT, system_time::UNKNOWN));
             }
             judgement
         }

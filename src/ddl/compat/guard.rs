@@ -5,16 +5,15 @@
 //! part of a value without any error, the trigger keeps the same part.
 
 use super::column_types::{self, Limit};
+use super::guard_tables::{self, KeyGuard, ParentGuard, is_written};
 use super::preparation::Preparation;
-use super::refusal::refusal;
-use super::rejection::{Rejection, Writes};
+use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
-use super::witness::{self, KeyGuard, ParentGuard, is_written};
+use super::signal::refusal;
 use crate::ddl::ast::{BaseType, Body, KeyType, Operation, ReferentialAction, Statement};
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::server_error;
-use crate::sql::quote_name as quote;
-use crate::sql::{Dialect, TokenKind, tokens, unquote};
+use crate::sql::{Dialect, TokenKind, quote_name as quote, tokens, unquote};
 
 /// What becomes of a row that a client writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -260,7 +259,9 @@ pub(crate) fn preparation(
             .iter()
             .map(|part| Some(quote(&before.column_by_id(part.column).filter(|_| part.prefix.is_none())?.name)))
             .collect();
-        let Some(columns) = columns.filter(|_| !key.long_hash && !witness::is_indexed(before, key)) else { continue };
+        let Some(columns) = columns.filter(|_| !key.long_hash && !guard_tables::is_indexed(before, key)) else {
+            continue;
+        };
         let name = quote(&format!("galera_schema_guard_{}", last.len() + with_it.len() + 1));
         match key.kind {
             KeyType::Unique => last.push(format!("DROP KEY {name}")),

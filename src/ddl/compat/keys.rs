@@ -6,8 +6,8 @@
 
 use super::column_types::{self, Values};
 use super::guard::Guard;
+use super::guard_tables::{self, KeyGuard};
 use super::sides::{Sides, UNTIL};
-use super::witness::{self, KeyGuard};
 use crate::ddl::Flow::{Conditional, Ok};
 use crate::ddl::ast::BaseType;
 use crate::ddl::model::{Column, ForeignKey, Key, Table};
@@ -29,7 +29,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table) {
             "Nothing writes a duplicate of key `{}`, {UNTIL}: an unchanged node accepts it, and the changed ones are lost.",
             key.name
         );
-        sides.kept("no-duplicates", text, witness::once(key, before, after).map(|key| vec![Guard::Key(key)]));
+        sides.kept("no-duplicates", text, guard_tables::once(key, before, after).map(|key| vec![Guard::Key(key)]));
     }
     for key in gone.filter(|key| !forbidden_anyway(key, before, after)) {
         sides.flows(Ok, Conditional);
@@ -92,7 +92,7 @@ fn certification(sides: &mut Sides, before: &Table, after: &Table) {
                 sides,
                 &format!("key `{}`", old.name),
                 &format!("that write the same value of key `{}`", old.name),
-                witness::touch(old, before, after),
+                guard_tables::touch(old, before, after),
             );
         }
     }
@@ -146,7 +146,7 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
     let gone = before.foreign_keys.iter().filter(|old| !after.foreign_keys.iter().any(|new| same(old, new)));
     for (key, added) in come.map(|key| (key, true)).chain(gone.map(|key| (key, false))) {
         let guard = || {
-            let guard = witness::parent(key, before, after).filter(|_| added)?;
+            let guard = guard_tables::parent(key, before, after).filter(|_| added)?;
             Some(vec![Guard::Parent(guard)])
         };
         if key.cascades() {

@@ -3,32 +3,32 @@
 //! A roll mixes schemas: rows written on unchanged nodes are applied on changed ones and the other way round. The
 //! verdict is computed from the table before and after; where it is not known, from the clauses alone.
 
-mod back;
 mod clauses;
 mod column_types;
 mod columns;
 mod guard;
+mod guard_tables;
 mod inverse;
 mod keys;
 mod preparation;
 mod references;
-mod refusal;
-mod rejection;
+mod rejected_writes;
 pub(super) mod render;
 mod repair;
+mod rollback;
 mod sides;
+mod signal;
 mod tables;
 #[cfg(test)]
 mod tests;
-mod witness;
 
-pub use back::{WayBack, way_back};
 pub use guard::{Fault, Guard, Piece};
 pub(crate) use guard::{preparation, rejections};
+pub use guard_tables::{KeyGuard, ParentGuard};
 pub use preparation::Preparation;
-pub use rejection::{Rejection, Writes};
+pub use rejected_writes::{Rejection, Writes};
 pub use repair::repair_table;
-pub use witness::{KeyGuard, ParentGuard};
+pub use rollback::{WayBack, way_back};
 
 use super::KEPT_PREFIX;
 use super::ast::{Body, CreateSource, Kind, Operation, Statement};

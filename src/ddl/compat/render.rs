@@ -20,7 +20,7 @@ pub(super) fn type_of(column: &Column) -> String {
 }
 
 /// A column's definition, its name and the checks that stand in it included.
-pub(in crate::ddl) fn definition(table: &Table, column: &Column) -> String {
+pub(crate) fn definition(table: &Table, column: &Column) -> String {
     let mut checks = own_checks(table, column);
     let json = format!("json_valid({})", column.name.to_lowercase());
     let of_json = |text: &&str| text.replace(['`', ' '], "").to_lowercase() == json;
@@ -41,7 +41,7 @@ fn written(checks: &[&str]) -> String {
 }
 
 /// The checks that stand in a column's definition.
-pub(in crate::ddl) fn own_checks<'a>(table: &'a Table, column: &Column) -> Vec<&'a str> {
+pub(crate) fn own_checks<'a>(table: &'a Table, column: &Column) -> Vec<&'a str> {
     let own = table.checks.iter().filter(|check| check.column == Some(column.id));
     own.map(|check| check.text.as_str()).collect()
 }
@@ -97,7 +97,7 @@ fn with_type(column: &Column, written: &str) -> String {
 }
 
 /// A key's definition as ADD takes it.
-pub(in crate::ddl) fn key(table: &Table, key: &Key) -> String {
+pub(crate) fn key(table: &Table, key: &Key) -> String {
     let name = quote(&key.name);
     let head = match key.kind {
         KeyType::Primary => "PRIMARY KEY".to_owned(),
@@ -144,7 +144,7 @@ pub(in crate::ddl) fn key(table: &Table, key: &Key) -> String {
 }
 
 /// A foreign key's definition as ADD takes it.
-pub(in crate::ddl) fn foreign_key(table: &Table, key: &ForeignKey) -> String {
+pub(crate) fn foreign_key(table: &Table, key: &ForeignKey) -> String {
     let columns: Vec<String> =
         key.columns.iter().filter_map(|id| Some(quote(&table.column_by_id(*id)?.name))).collect();
     let parents: Vec<String> = key.parent_columns.iter().map(|column| quote(column)).collect();
@@ -170,7 +170,7 @@ const fn action(action: ReferentialAction) -> &'static str {
 }
 
 /// The name of a table, quoted, with its database where that is known.
-pub(in crate::ddl) fn qualified(database: Option<&str>, name: &str) -> String {
+pub(crate) fn qualified(database: Option<&str>, name: &str) -> String {
     match database {
         Some(database) => format!("{}.{}", quote(database), quote(name)),
         None => quote(name),

@@ -4,17 +4,17 @@
 mod bugs;
 mod facts;
 mod features;
+mod reserved_words;
 mod rules;
-mod words;
 
 pub use bugs::Bug;
 pub(crate) use bugs::{bug_of, known_bugs};
 pub use facts::{Fact, FactSet, Known};
 pub use features::Feature;
 pub(crate) use features::features;
+pub(crate) use reserved_words::reserved_since;
 pub use rules::{Asks, RULES, Rule, Versions};
 pub(crate) use rules::{INSTANT_BLOCKERS, LOCKS};
-pub(crate) use words::reserved_since;
 
 use crate::sql::ServerVersion;
 

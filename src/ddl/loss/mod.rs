@@ -1,7 +1,7 @@
 //! Data that a statement destroys: decided here once, for plans, questions and rules alike.
 
 mod fit;
-mod keep;
+mod modify_instead;
 #[cfg(test)]
 mod tests;
 
@@ -214,7 +214,7 @@ pub fn losses(
             });
             let mut found = AlterLosses { alter, before, after, profile, added: added.collect() }.losses();
             if let Some((_, first)) = found.iter_mut().find(|(_, loss)| loss.is_added_again()) {
-                first.keep = keep::in_one(alter, text);
+                first.keep = modify_instead::in_one(alter, text);
             }
             found
         }

@@ -6,14 +6,14 @@ use crate::sql::{Dialect, Span, TokenKind, tokens, unquote};
 
 /// `name@host`; a role's has nothing after the sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::ddl) struct Account {
-    pub(in crate::ddl) name: String,
+pub(crate) struct Account {
+    pub(crate) name: String,
     /// Its first word.
-    pub(in crate::ddl) span: Span,
+    pub(crate) span: Span,
 }
 
 /// The accounts that CREATE, ALTER and DROP of users and roles name.
-pub(in crate::ddl) fn accounts(kind: Kind, text: &str, dialect: Dialect) -> Vec<Account> {
+pub(crate) fn accounts(kind: Kind, text: &str, dialect: Dialect) -> Vec<Account> {
     let is_role = matches!(kind, Kind::CreateRole | Kind::DropRole);
     let tokens = tokens(text, dialect);
     let head = tokens.iter().position(|token| token.is_word(text, "USER") || token.is_word(text, "ROLE"));
@@ -81,7 +81,7 @@ impl Catalog {
     }
 
     /// Whether there is a user or a role; `None` when unknown.
-    pub(in crate::ddl) fn account(&self, name: &str) -> Option<bool> {
+    pub(crate) fn account(&self, name: &str) -> Option<bool> {
         let there = self.accounts.contains(name);
         (there || self.all_accounts).then_some(there)
     }

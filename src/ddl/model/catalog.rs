@@ -45,7 +45,7 @@ pub struct Database {
 type Stood = Option<([bool; 2], Option<Object>)>;
 
 /// What names stood for, by database and name.
-pub(in crate::ddl) struct Checkpoint(Vec<(String, String, Stood)>);
+pub(crate) struct Checkpoint(Vec<(String, String, Stood)>);
 
 /// What is known about a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl Catalog {
         self.left.entry(statement.to_owned()).or_default().push(table.into());
     }
 
-    pub(in crate::ddl) fn take_corrections(&mut self, statement: &str) {
+    pub(crate) fn take_corrections(&mut self, statement: &str) {
         for table in self.left.get(statement).cloned().unwrap_or_default() {
             self.insert(table);
         }
@@ -170,7 +170,7 @@ impl Catalog {
     }
 
     /// Whether a database is known to be there, by what it holds.
-    pub(in crate::ddl) fn is_read(&self, database: &str) -> bool {
+    pub(crate) fn is_read(&self, database: &str) -> bool {
         let holds = |home: &str| {
             self.databases.get(home).is_some_and(|home| home.objects.values().any(|object| *object != Object::Gone))
         };
@@ -201,7 +201,7 @@ impl Catalog {
     }
 
     /// What these names stand for, to be put back.
-    pub(in crate::ddl) fn keep(&self, names: &[ObjectName], database: Option<&str>) -> Checkpoint {
+    pub(crate) fn keep(&self, names: &[ObjectName], database: Option<&str>) -> Checkpoint {
         let mut kept = Vec::new();
         for name in names {
             let database = name.database_or(database).unwrap_or_default();
@@ -218,7 +218,7 @@ impl Catalog {
     }
 
     /// Puts names back as they were kept.
-    pub(in crate::ddl) fn put_back(&mut self, kept: Checkpoint) {
+    pub(crate) fn put_back(&mut self, kept: Checkpoint) {
         for (home, name, was) in kept.0 {
             let Some(([complete, lost_triggers], object)) = was else {
                 self.databases.remove(&home);
@@ -257,7 +257,7 @@ impl Catalog {
     }
 
     /// Whether a foreign key has referred to a table of that name.
-    pub(in crate::ddl) fn is_parent(&self, name: &str) -> bool {
+    pub(crate) fn is_parent(&self, name: &str) -> bool {
         self.parents.contains(name)
     }
 

@@ -57,24 +57,24 @@ pub(crate) fn bytes_per_character(charset: Option<&str>) -> u64 {
 }
 
 /// Whether MariaDB has a character set of this name.
-pub(in crate::ddl) fn is_charset(name: &str) -> bool {
+pub(crate) fn is_charset(name: &str) -> bool {
     // In `filename` the server writes names of files; it is in no list.
     name == "filename" || entry(&canonical(&name.to_ascii_lowercase())).is_some()
 }
 
 /// A character set's name without its alias: `utf8` is `utf8mb3` unless `old_mode` says otherwise, which is not the
 /// default.
-pub(in crate::ddl) fn canonical(name: &str) -> String {
+pub(crate) fn canonical(name: &str) -> String {
     if name == "utf8" { "utf8mb3".to_owned() } else { name.to_owned() }
 }
 
 /// `utf8_bin` is `utf8mb3_bin`.
-pub(in crate::ddl) fn canonical_collation(name: &str) -> String {
+pub(crate) fn canonical_collation(name: &str) -> String {
     name.strip_prefix("utf8_").map_or_else(|| name.to_owned(), |rest| format!("utf8mb3_{rest}"))
 }
 
 /// The character set that a collation belongs to. `None` for names without one, such as `uca1400_ai_ci`.
-pub(in crate::ddl) fn of_collation(collation: &str) -> Option<String> {
+pub(crate) fn of_collation(collation: &str) -> Option<String> {
     let first = collation.split('_').next().unwrap_or_default();
     entry(first).map(|(name, _, _)| (*name).to_owned())
 }

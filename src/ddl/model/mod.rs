@@ -12,9 +12,9 @@ mod catalog;
 mod charset;
 mod column;
 mod columns;
+mod equivalence;
 mod keys;
 mod resolve;
-mod same;
 mod settings;
 mod table;
 #[cfg(test)]

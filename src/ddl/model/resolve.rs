@@ -205,6 +205,6 @@ pub(super) fn column(def: &ColumnDef, id: ColumnId, table: &Table, settings: &Se
 }
 
 /// A written column by itself: its character set is known only where it is written.
-pub(in crate::ddl) fn lone_column(def: &ColumnDef, settings: &Settings, text: &str) -> Column {
+pub(crate) fn lone_column(def: &ColumnDef, settings: &Settings, text: &str) -> Column {
     column(def, ColumnId(0), &Table::empty(None, String::new(), settings), settings, text)
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::{ClusterError, Connector};
-use crate::engine::fence::Fence;
-use crate::engine::nodes::Nodes;
-use crate::engine::triggers;
-use crate::engine::watch::PLAIN_MODE;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::fence::Fence;
+use crate::engine::apply::step::triggers;
+use crate::engine::apply::step::write_watch::PLAIN_MODE;
 use crate::plan::Watch;
 use crate::plan::facts::TableName;
 

@@ -1,11 +1,10 @@
 //! Schema changes that a migration tool sends through the endpoint: each is planned and run like one of `schema apply`, and
 //! the tool gets the answer when all nodes have it. `docs/migrate.md` has the whole order.
 
-mod client;
+mod already_applied;
 mod locks;
 mod refusal;
-mod repeats;
-mod standing;
+mod still_applied;
 mod unreplicated;
 
 use std::time::Duration;
@@ -13,20 +12,20 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-pub(super) use client::{ClientSession, RowsLeft, ToolRequest};
+pub(super) use super::apply::tool_request::{ClientSession, RowsLeft, ToolRequest};
+use already_applied::{CompletedChange, Repeats};
 use locks::TableLocks;
 use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
-use repeats::{CompletedChange, Repeats};
-use standing::stands;
+use still_applied::stands;
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::apply::apply_for;
-use super::journal_writer::JournalWriter;
-use super::look::provider;
-use super::notify::{News, message, send};
+use super::apply::session::saved_values::{NAMES, SavedValues};
 use super::planner::{self, Request};
-use super::reporter::report_without_run;
-use super::saved_values::{NAMES, SavedValues};
+use super::runtime::journal_writer::JournalWriter;
+use super::runtime::node_state::provider;
+use super::runtime::notify::{News, message, send};
+use super::runtime::reporter::report_without_run;
 use super::{Signals, Way};
 use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector, Session, quote_name};

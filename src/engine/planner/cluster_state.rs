@@ -6,7 +6,7 @@ use super::rates;
 use crate::cluster::{ClusterError, Connector, facts};
 use crate::config::Settings;
 use crate::ddl::ServerProfile;
-use crate::engine::twin;
+use crate::engine::scratch::database;
 use crate::failure::Failure;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes, unseen_nodes};
 use crate::plan::writer::roll_order;
@@ -37,7 +37,7 @@ impl ClusterState {
         patience: Duration,
     ) -> Result<Self, Failure> {
         connector.waits_for("looking at the nodes");
-        let clean = twin::clean(connector);
+        let clean = database::clean(connector);
         let (nodes, rates, ()) =
             tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
         reference(&nodes)?;

@@ -6,10 +6,10 @@ use super::tables::KnownTables;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::ddl::{Guard, Reason, rejections};
-use crate::engine::uses::{digests, known};
+use crate::engine::usage::{digests, known};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Draft, Level, SchemaSoFar, TableGuards, is_among, rejected_on};
-use crate::queries::shown;
+use crate::usage::shown;
 
 /// By statement: why no triggers can be made for it. Each is judged on the schema that those before it leave.
 pub(super) async fn unguardable(

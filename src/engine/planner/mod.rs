@@ -4,28 +4,29 @@
 //! [`plan`] lists the stages, and `stages.rs` has a function for each.
 
 mod basis;
-mod clients;
 mod cluster_state;
 mod dependents;
 mod guards;
-mod keep;
-mod nodes;
-mod played;
+mod keep_dropped;
 mod preflight;
 mod programs;
-mod queries;
 mod rates;
+mod recent_queries;
+mod rehearse;
+mod row_checks;
 mod row_count;
-mod rows;
 mod stages;
 mod syntax;
 mod tables;
+mod unreplicated;
+mod writer;
 
-pub(crate) use clients::find_writer;
 pub(super) use cluster_state::observe;
-pub use played::{Rehearsed, played};
 pub use preflight::{failure, readiness};
+pub use rehearse::{Rehearsed, played};
+pub(super) use row_checks::samples;
 pub(super) use row_count::looks_at_few;
+pub(crate) use writer::find_writer;
 
 use std::time::Duration;
 

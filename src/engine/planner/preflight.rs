@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::cluster_state::{rolling, unseen};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Settings;
-use crate::engine::method::pt_osc;
+use crate::engine::runtime::pt_osc;
 use crate::failure::Failure;
 use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen_nodes};

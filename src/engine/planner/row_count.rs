@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crate::cluster::{Connector, Node, Session, quote_name};
-use crate::engine::trial;
+use crate::dml::written_rows;
+use crate::engine::scratch::session;
 use crate::plan::facts::TableName;
 use crate::plan::{Draft, ONE_TRANSACTION, Part, beyond_reading};
-use crate::queries::written_rows;
 use crate::sql::Dialect;
 
 /// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
@@ -15,7 +15,7 @@ pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[Tab
     if !only_reads(session, sql, tables).await {
         return false;
     }
-    let Ok(plan) = session.one(&format!("EXPLAIN {sql}"), trial::LIMIT).await else { return false };
+    let Ok(plan) = session.one(&format!("EXPLAIN {sql}"), session::LIMIT).await else { return false };
     let looked = plan.iter().filter_map(|row| row.get::<Option<u64>>("rows").ok().flatten());
     // A table that is joined is looked at for each row of the one before it.
     let all = looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul);
@@ -68,7 +68,7 @@ pub(super) async fn count_rows(connector: &Connector, node: &Node, drafts: &mut 
             database = Some(name.clone());
         }
         if draft.part == Part::Session {
-            let _ = trial::set(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await;
+            let _ = session::set(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await;
         }
         if !is_wanted(draft) {
             continue;

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
-use super::played::{Rehearsed, played};
+use super::rehearse::{Rehearsed, played};
 use super::tables::KnownTables;
 use super::{
-    Choices, basis, clients, dependents, guards, keep, nodes, preflight, queries, row_count, rows, syntax, tables,
-    unreadable,
+    Choices, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count, syntax, tables,
+    unreadable, unreplicated, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
-use crate::engine::follow::follow;
-use crate::engine::method::pt_osc;
+use crate::engine::runtime::pt_osc;
+use crate::engine::scratch::expand_calls::follow;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
@@ -96,7 +96,7 @@ impl<'a> Planning<'a> {
 
     /// Finds the statements that keep what the migration drops.
     pub(super) async fn keep_dropped(&self, drafter: &Drafter<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
-        keep::kept(self.connector, self.spare, self.settings, drafter, tables).await.map_err(unreadable)
+        keep_dropped::kept(self.connector, self.spare, self.settings, drafter, tables).await.map_err(unreadable)
     }
 
     /// What is known before the rows are asked. Rows and privileges stand in the way of a statement's parts as of the whole.
@@ -143,7 +143,7 @@ impl<'a> Planning<'a> {
         let mut obstacles = Obstacles::default();
         for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
             self.connector.waits_for(format!("checking whether statement {} can run on the rows", draft.index));
-            let (found, misfit) = rows::ask(self.connector, self.spare, draft, &self.choices).await;
+            let (found, misfit) = row_checks::ask(self.connector, self.spare, draft, &self.choices).await;
             obstacles.of_statements.extend((!found.is_empty()).then_some((draft.index, found)));
             obstacles.misfits.extend(misfit.map(|misfit| (draft.index, misfit)));
         }
@@ -157,7 +157,7 @@ impl<'a> Planning<'a> {
     /// Finds the stored programs and recent queries that use what the migration takes away.
     pub(super) async fn find_users(&self, tables: &mut KnownTables, drafts: &mut [Draft], obstacles: &mut Obstacles) {
         dependents::annotate(tables, drafts, &mut obstacles.of_statements, self.choices.accepted);
-        queries::annotate(self.connector, self.settings, tables, drafts).await;
+        recent_queries::annotate(self.connector, self.settings, tables, drafts).await;
     }
 
     /// Finds what the nodes would refuse or not replicate, and where no guard trigger can be made.
@@ -168,7 +168,7 @@ impl<'a> Planning<'a> {
         obstacles: &mut Obstacles,
     ) -> Result<(), Failure> {
         let (connector, all) = (self.connector, &self.cluster.nodes);
-        let found = nodes::obstacles(connector, self.spare, all, tables, drafts, &self.choices).await;
+        let found = unreplicated::obstacles(connector, self.spare, all, tables, drafts, &self.choices).await;
         for (index, reason) in found.map_err(unseen)? {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
@@ -196,7 +196,7 @@ impl<'a> Planning<'a> {
             situation.copies = true;
             plan = build(drafts.clone(), &situation);
         }
-        if rows::rule_out_copies(self.connector, self.spare, &plan, &mut drafts, &self.choices).await {
+        if row_checks::rule_out_copies(self.connector, self.spare, &plan, &mut drafts, &self.choices).await {
             plan = build(drafts, &situation);
         }
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
@@ -205,7 +205,7 @@ impl<'a> Planning<'a> {
     /// Puts the writer last, and seals the plan.
     pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
         let parts = basis::rests_on(plan, &self.server, &tables.definitions);
-        clients::place(self.connector, self.settings, &self.cluster.nodes, plan).await;
+        writer::place(self.connector, self.settings, &self.cluster.nodes, plan).await;
         plan.seal(parts);
     }
 
@@ -217,7 +217,7 @@ impl<'a> Planning<'a> {
         let mut findings =
             preflight::checked(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned).await?;
         findings.extend(tables.findings);
-        findings.extend(clients::findings(connector, settings, plan).await);
+        findings.extend(writer::findings(connector, settings, plan).await);
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
             let advice = "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";

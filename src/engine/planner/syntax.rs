@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::super::trial::{reads_alike, set};
-use super::super::twin::server_only;
 use crate::cluster::{ClusterError, Connector, Rows, quote_name};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
+use crate::engine::scratch::database::server_only;
+use crate::engine::scratch::session::{reads_alike, set};
 use crate::plan::{Draft, Part};
 use crate::reason_code;
 use crate::sql::hex_text;

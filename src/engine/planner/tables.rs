@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Programs, Session, catch_up, snaps
 use crate::ddl::ServerProfile;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Database, HiddenDocId, Object as Known};
-use crate::engine::implicit_keys;
+use crate::engine::scratch::implicit_keys;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen};
 use crate::plan::{Amount, Named};

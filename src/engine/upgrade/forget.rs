@@ -1,12 +1,12 @@
 //! The way out of an upgrade that cannot go on: a person has brought the nodes back by hand, and the run is closed.
 
-use super::record::read_body;
 use super::timers::{TIMERS, own_timers};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::config::Settings;
-use crate::engine::journal_writer::JournalWriter;
+use crate::engine::runtime::journal_writer::JournalWriter;
+use crate::engine::runtime::upgrade_record::read_body;
 use crate::failure::Failure;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;

@@ -1,16 +1,15 @@
 //! A rolling upgrade, carried out: what `crate::upgrade`'s machine asks for, done on real nodes and hosts.
 
 mod bundle;
-mod ended;
+mod drain;
 mod forget;
 mod hosts;
 mod observe;
-mod perform;
-pub(super) mod record;
 mod restart;
-mod rotation;
 mod runner;
 mod schema;
+mod shutdown;
+mod steps;
 mod survey;
 mod timers;
 mod watch;
@@ -22,25 +21,24 @@ use serde_json::{Map, Value, json};
 
 pub use forget::forget;
 
+use super::runtime::active_run::ActiveRun;
+use super::runtime::journal_writer::JournalWriter;
+use super::runtime::open_run::{open_run, refuse_open};
+use super::runtime::reporter::report_without_run;
+use super::runtime::upgrade_record::{read_body, run_nodes};
 use crate::balancer::{Error, Fleet, FleetSaved};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::Listener;
-use crate::engine::active_run::ActiveRun;
-use crate::engine::journal_writer::JournalWriter;
-use crate::engine::open::{open_run, refuse_open};
-use crate::engine::reporter::report_without_run;
 use crate::event::{Event, EventSink, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults, sentences};
 use crate::plan::facts::seen_nodes;
-use crate::run::Direction;
-use crate::run::{OpenRun, Outcome, RunKind, RunState};
+use crate::run::{Direction, OpenRun, Outcome, RunKind, RunState};
 use crate::upgrade::{Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
 use hosts::Hosts;
-use record::{read_body, run_nodes};
 use runner::{BALANCERS, Runner};
 use survey::Survey;
 

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::hosts::Command;
-use super::perform::StepNote;
 use super::runner::Runner;
+use super::steps::StepNote;
 use crate::cluster::facts::glance_all;
 use crate::event::UpgradeEvent;
 use crate::host::{Finished, Output};

@@ -6,13 +6,13 @@ use std::time::{Duration, SystemTime};
 
 use super::hosts::{Command, Hosts};
 use super::observe;
-use super::record::read_body;
 use crate::balancer::Fleet;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
+use crate::engine::runtime::upgrade_record::read_body;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;

@@ -2,10 +2,10 @@
 
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{AlterTable, Clause, ColumnDef, ColumnKey, KeyType, Operation};
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("add-column-with-index", Group::Stall, Severity::Warning)
+pub(crate) const RULE: Rule = Rule::new("add-column-with-index", Group::Stall, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/add-column-with-index.md"))
     .check(check);

@@ -9,12 +9,12 @@ use crate::ddl::ast::{AlterTable, BaseType, Body, Clause, ColumnDef, Ident, Lock
 use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
 use crate::lint::clauses::names_charset;
-use crate::lint::unit::{Unit, quoted};
+use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Wait};
 use crate::plan::Job;
 use crate::reason_code;
 
-pub(in crate::lint) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
+pub(crate) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
     .on_the_way_down()
     .needs_context()
     .page(include_str!("../../../docs/rules/cluster-stall.md"))

@@ -3,7 +3,7 @@
 use crate::ddl::ast::{ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, same_name};
 use crate::lint::clauses::renames_column;
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("column-order", Group::Compatibility, Severity::Warning)

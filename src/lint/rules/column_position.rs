@@ -4,7 +4,7 @@ use super::non_innodb_engine::is_local;
 use crate::ddl::ast::{AlterTable, ColumnDef, ColumnPosition, Operation};
 use crate::ddl::model::{Column, Table, Visibility, same_name};
 use crate::lint::clauses::drops_primary_key;
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("column-position", Group::Compatibility, Severity::Warning)

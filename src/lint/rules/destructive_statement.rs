@@ -6,9 +6,9 @@ use foldhash::{HashMap, HashSet};
 
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
+use crate::dml::Reach;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::{is_versioned, stands_alone};
-use crate::queries::Reach;
 
 pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/destructive-statement.md"))

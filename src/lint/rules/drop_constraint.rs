@@ -2,7 +2,7 @@
 
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::Span;
 

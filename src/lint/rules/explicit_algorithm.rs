@@ -7,7 +7,7 @@ use crate::ddl::ast::Operation;
 use crate::lint::cost::guard;
 use crate::lint::{Edit, Group, ParsedFile, Problem, Rule, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("explicit-algorithm", Group::Stall, Severity::Info)
+pub(crate) const RULE: Rule = Rule::new("explicit-algorithm", Group::Stall, Severity::Info)
     .needs_context()
     .page(include_str!("../../../docs/rules/explicit-algorithm.md"))
     .check(check);

@@ -3,7 +3,7 @@
 use crate::ddl::ast::{AlterTable, Clause, Ident, KeyType, Operation, References};
 use crate::ddl::model::ForeignKey;
 use crate::lint::clauses::is_plain;
-use crate::lint::unit::{Unit, quoted};
+use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::reason_code;
 

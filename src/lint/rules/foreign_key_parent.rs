@@ -5,7 +5,7 @@ use foldhash::HashSet;
 use crate::ddl::ast::{Body, Kind, Operation, References, ReferentialAction};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("foreign-key-parent", Group::Galera, Severity::Info)
+pub(crate) const RULE: Rule = Rule::new("foreign-key-parent", Group::Galera, Severity::Info)
     .needs_context()
     .page(include_str!("../../../docs/rules/foreign-key-parent.md"))
     .check(check);

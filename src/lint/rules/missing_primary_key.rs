@@ -3,7 +3,7 @@
 use crate::ddl::ast::{AlterTable, Body, ColumnKey, CreateTable, KeyType, Operation};
 use crate::ddl::model::Table;
 use crate::lint::clauses::may_give_key;
-use crate::lint::version_rows::names_a_version;
+use crate::lint::file::version_rows::names_a_version;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("missing-primary-key", Group::Galera, Severity::Error)

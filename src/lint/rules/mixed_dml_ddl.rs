@@ -1,13 +1,13 @@
 //! Schema and rows changed in one file.
 
 use crate::ddl::ast::{Body, Kind};
-use crate::lint::version_rows::names_a_version;
+use crate::dml::{Head, change};
+use crate::lint::file::version_rows::names_a_version;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::Direction;
-use crate::queries::{Head, change};
 use crate::sql::{Lexer, LineIndex, Token, TokenKind};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("mixed-dml-ddl", Group::Migration, Severity::Info)
+pub(crate) const RULE: Rule = Rule::new("mixed-dml-ddl", Group::Migration, Severity::Info)
     .page(include_str!("../../../docs/rules/mixed-dml-ddl.md"))
     .check(check);
 

@@ -1,7 +1,7 @@
 //! ADD COLUMN .. NOT NULL without a default.
 
 use crate::ddl::ast::{AlterTable, BaseType, Clause, ColumnDef, Operation};
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::reason_code;
 

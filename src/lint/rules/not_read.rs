@@ -2,7 +2,7 @@
 
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("not-read", Group::Migration, Severity::Error)
+pub(crate) const RULE: Rule = Rule::new("not-read", Group::Migration, Severity::Error)
     .on_the_way_down()
     .page(include_str!("../../../docs/rules/not-read.md"))
     .check(check);

@@ -3,8 +3,8 @@
 use crate::ddl::ast::{AlterTable, Body, Ident, ObjectName, Operation};
 use crate::ddl::model::same_name;
 use crate::lint::clauses::{adds_column, old_and_new_name};
-use crate::lint::unit::quoted;
-use crate::lint::version_rows::names_a_version;
+use crate::lint::file::statement::quoted;
+use crate::lint::file::version_rows::names_a_version;
 use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("rename-column", Group::Compatibility, Severity::Warning)

@@ -3,12 +3,12 @@
 use foldhash::HashSet;
 
 use crate::ddl::ast::Kind;
-use crate::lint::unit::Trust;
+use crate::lint::file::statement::Trust;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost, Unit, Wait};
 use crate::plan::Job;
 use crate::reason_code;
 
-pub(in crate::lint) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Severity::Error)
+pub(crate) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Severity::Error)
     .needs_context()
     .page(include_str!("../../../docs/rules/server-refuses.md"))
     .check(check);

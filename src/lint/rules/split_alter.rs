@@ -2,7 +2,7 @@
 
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("split-alter", Group::Stall, Severity::Warning)
+pub(crate) const RULE: Rule = Rule::new("split-alter", Group::Stall, Severity::Warning)
     .needs_context()
     .page(include_str!("../../../docs/rules/split-alter.md"))
     .check(check);

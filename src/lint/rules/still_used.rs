@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::ddl::ast::{Body, Ident, Kind, ObjectName, Operation};
 use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::plan::facts::TableName;
-use crate::queries::{Finder, Known, Thing, Use, Wanted, lower};
+use crate::usage::{Finder, Known, Thing, Use, Wanted, lower};
 
 pub(super) const RULE: Rule = Rule::new("still-used", Group::Compatibility, Severity::Warning)
     .needs_context()
@@ -132,7 +132,7 @@ fn removed<'u>(file: &ParsedFile<'_>, unit: &'u Unit<'_>) -> Vec<Removed<'u>> {
 #[cfg(test)]
 mod tests {
     use crate::lint::{Context, Finding, Settings, lint};
-    use crate::queries::Seen;
+    use crate::usage::Seen;
 
     fn found(queries: &[&str], sql: &str) -> Vec<Finding> {
         let mut context = Context::default();

@@ -3,9 +3,9 @@
 use super::non_innodb_engine::is_local;
 use crate::ddl::ast::Ident;
 use crate::ddl::knowledge::features;
+use crate::dml::{Reach, Verb};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::plan::thousands;
-use crate::queries::{Reach, Verb};
 
 pub(super) const RULE: Rule = Rule::new("unbatched-dml", Group::Data, Severity::Warning)
     .needs_context()

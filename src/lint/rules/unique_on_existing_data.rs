@@ -6,7 +6,7 @@ use crate::ddl::Moves;
 use crate::ddl::ast::{Body, Clause, ColumnKey, Ident, KeyType, ObjectName, Operation};
 use crate::ddl::model::same_name;
 use crate::lint::clauses::adds_primary_key;
-use crate::lint::unit::{Unit, quoted};
+use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{DataQuery, Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::reason_code;
 use crate::sql::{Span, quote_name};

@@ -2,6 +2,6 @@
 
 use crate::lint::{Group, Rule, Severity};
 
-pub(in crate::lint) const RULE: Rule = Rule::new("unused-ignore", Group::Lint, Severity::Warning)
+pub(crate) const RULE: Rule = Rule::new("unused-ignore", Group::Lint, Severity::Warning)
     .on_the_way_down()
     .page(include_str!("../../../docs/rules/unused-ignore.md"));

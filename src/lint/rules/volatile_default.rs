@@ -3,7 +3,7 @@
 use crate::ddl::ast::{AlterTable, ColumnDef, ColumnKey, DefaultValue, Operation};
 use crate::ddl::{own_values, reads_fraction};
 use crate::lint::clauses::{adds_primary_key, drops_primary_key};
-use crate::lint::unit::quoted;
+use crate::lint::file::statement::quoted;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::Span;
 

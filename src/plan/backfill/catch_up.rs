@@ -9,12 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::wanted::Writes;
+use super::wanted_watches::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
+use crate::dml::{Parts, UpdateShape, Verb};
 use crate::plan::facts::TableName;
 use crate::plan::{Draft, Replay, ReplayedUpdate};
-use crate::queries::{Parts, Thing, UpdateShape, Uses, Verb};
 use crate::sql::quote_name;
+use crate::usage::{Thing, Uses};
 
 /// The columns that the migration has added.
 type Added = BTreeMap<ColumnName, Column>;

@@ -6,16 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::catch_up::{Backfill, CatchUp, ColumnName, RowChange, changed, filled, is_not_default, replayed};
 use super::transactions::tables;
-use super::wanted::{Purpose, WantedWatch, Writes};
+use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
+use crate::dml::{Change, UpdateShape, Verb};
 use crate::plan::Draft;
 use crate::plan::facts::TableName;
-use crate::queries::{Change, Known, Reading, Thing, UpdateShape, Use, Uses, Verb, lower, uses};
+use crate::usage::{Known, Reading, Thing, Use, Uses, lower, uses};
 
 /// The row changes so far, and the columns that the migration has added. Names are in lower case.
 #[derive(Clone, Debug)]
-pub(in crate::plan) struct RowHistory {
+pub(crate) struct RowHistory {
     /// What clients know.
     today: Catalog,
     /// Names as they are written: a server may tell them apart by case.
@@ -63,12 +64,12 @@ impl Removed {
 
 impl RowHistory {
     /// `today` is what clients know.
-    pub(in crate::plan) fn new(today: Catalog) -> Self {
+    pub(crate) fn new(today: Catalog) -> Self {
         Self { today, written: BTreeMap::new(), changes: Vec::new(), added: BTreeMap::new() }
     }
 
     /// What clients know.
-    pub(in crate::plan) fn today(&self) -> &Catalog {
+    pub(crate) fn today(&self) -> &Catalog {
         &self.today
     }
 
@@ -87,7 +88,7 @@ impl RowHistory {
     }
 
     /// Follows a row change. `catalog` is what it finds.
-    pub(in crate::plan) fn rows(&mut self, draft: &Draft, change: Option<&Change>, catalog: &Catalog) {
+    pub(crate) fn rows(&mut self, draft: &Draft, change: Option<&Change>, catalog: &Catalog) {
         let database = draft.source.database.as_deref();
         let named = change.map(|change| tables(&change.named, database)).unwrap_or_default();
         let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
@@ -118,7 +119,7 @@ impl RowHistory {
 
     /// Follows the schema change with this index, and says which writes of clients are to be watched for it. `after` is the catalog that
     /// it leaves.
-    pub(in crate::plan) fn schema(
+    pub(crate) fn schema(
         &mut self,
         index: usize,
         tree: &Statement,
@@ -311,7 +312,7 @@ impl Altered {
 mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
-    use crate::plan::drafter::drafted;
+    use crate::plan::analyze::texts::drafted;
 
     const TABLES: &str = "CREATE DATABASE d; USE d; \
                           CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(9), old VARCHAR(9), currency CHAR(3), n INT); \

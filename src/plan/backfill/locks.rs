@@ -1,7 +1,7 @@
 //! LOCK TABLES. A lock holds on one node, and a schema change would wait for it. A migration that locks has asked that nobody writes,
 //! so a fence on every node stands in for the lock.
 
-use super::wanted::WantedWatch;
+use super::wanted_watches::WantedWatch;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;
@@ -9,7 +9,7 @@ use crate::plan::{Draft, Part};
 use crate::sql::{Dialect, comma_separated, tokens};
 
 /// Gives the last statement under each lock its watches. `today` is what clients know.
-pub(in crate::plan) fn locked(drafts: &mut [Draft], today: &Catalog) {
+pub(crate) fn locked(drafts: &mut [Draft], today: &Catalog) {
     for start in 0..drafts.len() {
         if drafts[start].effect.kind != Kind::LockTables {
             continue;

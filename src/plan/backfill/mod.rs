@@ -4,13 +4,13 @@ mod catch_up;
 mod history;
 mod locks;
 mod transactions;
-mod wanted;
+mod wanted_watches;
 mod watch;
 
 pub(super) use history::RowHistory;
 pub(super) use locks::locked;
 pub(crate) use locks::locked_tables;
 pub(super) use transactions::{Transactions, divided, needs, tables, units};
-pub use wanted::WantedWatch;
+pub use wanted_watches::WantedWatch;
 pub(super) use watch::watches;
 pub(crate) use watch::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};

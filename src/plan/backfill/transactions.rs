@@ -3,16 +3,16 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
+use crate::dml::{Change, Name, Parts, Verb, parts};
 use crate::plan::facts::TableName;
 use crate::plan::{Draft, Level, Need, Part, Right, When};
-use crate::queries::{Change, Name, Parts, Verb, parts};
 use crate::sql::{Dialect, tokens};
 
 /// The transaction that the statements so far leave open.
 #[derive(Clone, Debug, Default)]
-pub(in crate::plan) struct Transactions {
+pub(crate) struct Transactions {
     /// The BEGIN of it.
-    pub(in crate::plan) begun: Option<usize>,
+    pub(crate) begun: Option<usize>,
     /// `autocommit` is off.
     manual: bool,
     /// The first row change that is not committed yet.
@@ -21,14 +21,7 @@ pub(in crate::plan) struct Transactions {
 
 impl Transactions {
     /// Follows a statement. `index` is its number.
-    pub(in crate::plan) fn follow(
-        &mut self,
-        tree: &Statement,
-        text: &str,
-        dialect: Dialect,
-        part: &Part,
-        index: usize,
-    ) {
+    pub(crate) fn follow(&mut self, tree: &Statement, text: &str, dialect: Dialect, part: &Part, index: usize) {
         let begins = |words: &[&str]| tokens(text, dialect).first().is_some_and(|first| first.is_any(text, words));
         match (part, tree.kind, &tree.body) {
             (Part::Rows, ..) if self.manual || self.begun.is_some() => drop(self.pending.get_or_insert(index)),
@@ -52,14 +45,14 @@ impl Transactions {
     }
 
     /// The first row change that a server would take back at the end of the session, and why it is refused.
-    pub(in crate::plan) fn never_committed(&self) -> Option<(usize, Reason)> {
+    pub(crate) fn never_committed(&self) -> Option<(usize, Reason)> {
         let text = "Its transaction has no COMMIT, so a server would take it back at the end. Add COMMIT.";
         Some((self.pending?, Reason::new("not-committed", text)))
     }
 }
 
 /// How `change` is divided on the tables as they are at this point, or why it cannot be.
-pub(in crate::plan) fn divided(
+pub(crate) fn divided(
     change: &Change,
     text: &str,
     dialect: Dialect,
@@ -92,7 +85,7 @@ pub(in crate::plan) fn divided(
 }
 
 /// The tables that these names stand for, those whose database is known.
-pub(in crate::plan) fn tables(names: &[Name], database: Option<&str>) -> Vec<TableName> {
+pub(crate) fn tables(names: &[Name], database: Option<&str>) -> Vec<TableName> {
     let mut tables: Vec<TableName> = Vec::new();
     for (written, table) in names {
         let Some(database) = written.as_deref().or(database) else { continue };
@@ -105,7 +98,7 @@ pub(in crate::plan) fn tables(names: &[Name], database: Option<&str>) -> Vec<Tab
 }
 
 /// What the account must be allowed.
-pub(in crate::plan) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
+pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
     let privileges: &[&str] = match change.verb {
         Verb::Insert => &["INSERT"],
         Verb::Replace => &["INSERT", "DELETE"],
@@ -128,7 +121,7 @@ pub(in crate::plan) fn needs(change: &Change, database: Option<&str>) -> Vec<Nee
 const TOGETHER: (usize, usize) = (200, 1 << 20);
 
 /// Numbers the transactions. Neighbours that change few rows share one, because each costs a look at all nodes.
-pub(in crate::plan) fn units(drafts: &mut [Draft]) {
+pub(crate) fn units(drafts: &mut [Draft]) {
     let ends = |draft: &Draft| matches!(draft.part, Part::Change | Part::Foreign(_));
     for session in drafts.split_mut(ends) {
         let mut last = None;

@@ -6,7 +6,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::wanted::{Purpose, WantedWatch, Writes};
+use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
@@ -41,7 +41,7 @@ enum Outcome {
 }
 
 /// Gives the statements the watches that these drafts want, or refuses a statement before which writes would be lost.
-pub(in crate::plan) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
+pub(crate) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
     let all = drafts.iter().flat_map(|draft| draft.backfill.watches.iter().map(move |wanted| (draft, wanted)));
     for (number, (draft, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };

@@ -2,7 +2,7 @@
 
 use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::guards::PASSED_BY;
+use crate::plan::method::guard_triggers::PASSED_BY;
 use crate::plan::{COPY_TOOL, TableCopy};
 use crate::sql::quote_name as quote;
 

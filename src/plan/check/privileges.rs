@@ -165,7 +165,7 @@ pub(super) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
 }
 
 /// What the account lacks of a need of its own, with where it lacks it.
-pub(in crate::plan) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
+pub(crate) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
     let needed = match need.when {
         When::Always => true,
         When::NotBy(_) => false,

@@ -432,5 +432,6 @@ pub(super) fn routine_word(kind: Kind) -> &'static str {
 }
 
 mod definer;
+pub(crate) mod grants;
 #[cfg(test)]
 mod tests;

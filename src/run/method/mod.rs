@@ -1,7 +1,7 @@
-//! The steps of each method, one file each. `engine/method` has the files that carry them out.
+//! The steps of each method, one file each. `engine/apply/method` has the files that carry them out.
 
+mod backfill;
 mod copy;
-mod rows;
 mod rsu;
 mod toi;
 

@@ -81,7 +81,7 @@ impl Steps for Rsu {
 }
 
 /// Clients of a node that holds more than others could write what these have no place for.
-pub(in crate::run) fn lacks_shield(state: &State, pass: &RunPass, node: usize) -> bool {
+pub(crate) fn lacks_shield(state: &State, pass: &RunPass, node: usize) -> bool {
     let it = &state.nodes[node];
     pass.shields && !it.shielded && state.nodes.iter().any(|other| other.done < it.done)
 }

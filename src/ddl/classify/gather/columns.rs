@@ -177,7 +177,7 @@ fn reads_default(table: &Table, column: &Column) -> bool {
 }
 
 /// The same for any column of the table.
-pub(in crate::ddl::classify) fn reads_defaults(table: &Table) -> bool {
+pub(crate) fn reads_defaults(table: &Table) -> bool {
     table.columns.iter().any(|column| reads_default(table, column))
 }
 

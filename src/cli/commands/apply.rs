@@ -1,0 +1,218 @@
+//! `schema apply`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use crate::cli::Global;
+use crate::cli::input::read_file;
+use crate::cli::metrics::MetricsArg;
+use crate::cli::planning::RequestArgs;
+use crate::cli::terminal::consent::{Consent, Question, this_command_with};
+use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::{output, screen};
+use crate::cluster::Connector;
+use crate::config::{ConnectionArgs, Settings};
+use crate::engine::planner::{self, Planned};
+use crate::engine::{self, Signals};
+use crate::failure::{ExitCode, Failure};
+use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan};
+use crate::report;
+use crate::run::Ending;
+
+/// Plans, checks, runs and verifies.
+///
+/// Asks before it begins. Without a terminal to ask on, it does what destroys no data, and refuses the rest unless
+/// --yes or --accept data-loss is given.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema apply migration.sql
+  schema apply --dry-run migration.sql
+  schema apply --yes -e 'ALTER TABLE app.orders ADD COLUMN shipped DATETIME'
+  schema apply --down --database app db/migrations/20260101_orders.sql
+  schema apply --format ndjson --accept new-column-unused migration.sql")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    request: RequestArgs,
+    /// Run a plan that `schema plan --out` has saved. It is refused when it has gone stale.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "check_timeout", "keep_dropped"])]
+    plan: Option<PathBuf>,
+    /// Print the plan, and stop before the first change.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
+    /// What to print while it runs.
+    #[arg(long, value_enum, default_value_t)]
+    format: RunFormat,
+    #[command(flatten)]
+    metrics: MetricsArg,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(apply(args, global))
+}
+
+async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let metrics = args.metrics.start(global)?;
+    let mut view = RunView::new(args.format, global);
+    let ended = prepare_and_run(&args, global, &mut view).await;
+    let ended = view.pass_on(ended).and_then(|ending| match ending {
+        Some(ending) => Ok(view.finish(&ending)),
+        None => view.finish_idle("This was a dry run: nothing was changed."),
+    });
+    metrics.finish(ended)
+}
+
+/// `None` when nothing was to be run.
+async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Option<Ending>, Failure> {
+    // A dry run writes only the scratch databases of its plan, and none with --read-only.
+    let mut settings = match args.dry_run && global.read_only {
+        true => global.settings(&args.connection)?,
+        false => global.settings_to_change("schema apply", "schema plan", &args.connection)?,
+    };
+    if !args.dry_run {
+        global.recorder.announce("apply", &settings);
+    }
+    args.request.keep.adjust(&mut settings.policy);
+    // A file that cannot be read is reported before anybody is asked for a password.
+    let wanted = match &args.plan {
+        Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
+        None => PlanSource::Planned(args.request.request(true)?),
+    };
+    let connector = global.connect(&settings).await?;
+    engine::may_begin(&connector, &settings).await?;
+    let planned = match wanted {
+        PlanSource::Saved(saved) => {
+            let today = planner::recheck(&connector, &settings, &saved.plan, &args.request.accept).await?;
+            refuse_another_plan(&saved, &today.plan)?;
+            today
+        }
+        PlanSource::Planned(request) => planner::plan(&connector, &settings, &request).await?,
+    };
+    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
+    run_planned(planned, &options, &connector, &settings, global, view).await
+}
+
+/// How a plan is shown, agreed to and run.
+pub(crate) struct RunOptions {
+    pub(crate) format: RunFormat,
+    /// Stop before the first change.
+    pub(crate) dry_run: bool,
+    pub(crate) consent: Consent,
+    /// The command takes `--accept`.
+    pub(crate) accepts: bool,
+}
+
+/// Shows a plan, asks, and runs it. `None` when nothing was to be run.
+pub(crate) async fn run_planned(
+    planned: Planned,
+    options: &RunOptions,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Option<Ending>, Failure> {
+    global.recorder.checked(&planned.findings);
+    let mut plan = planned.plan;
+    if options.format == RunFormat::Ndjson {
+        engine::report_checks(&planned.findings, view);
+    } else if options.dry_run {
+        output::print(&report::plan::human(&plan.shown(), &planned.findings, global.detail(), screen::of_stdout()))?;
+    }
+    if let Some(failure) = planner::failure(&planned.findings) {
+        return Err(failure);
+    }
+    let refused = refuse_what_is_refused(&plan);
+    refused.map_err(|failure| if options.accepts { failure.next(after_refusal(&plan)) } else { failure })?;
+    if options.dry_run {
+        engine::balancers(&mut plan, connector, settings).await?;
+        return Ok(None);
+    }
+    let accepted = plan.accepts(DATA_LOSS);
+    if !options.consent.yes {
+        let cluster = connector.cluster_name().await;
+        let question = Question {
+            page: &|style| report::plan::human(&plan.shown(), &[], global.detail(), style),
+            cluster: &cluster,
+            destroys: plan.shown().destroys().map(ToString::to_string).collect(),
+            accepted,
+            words: "Run this",
+            option: if options.accepts { "--accept data-loss" } else { "--yes" },
+        };
+        options.consent.get(&question)?;
+    }
+    if !accepted && plan.destroys().next().is_some() {
+        // Whoever resumes the run does not have to agree again.
+        plan.accepted.push(DATA_LOSS.to_owned());
+    }
+    let mut signals = Signals::listen()?;
+    engine::apply(plan, connector, settings, view, &mut signals).await.map(Some)
+}
+
+/// Where the plan comes from.
+enum PlanSource {
+    Saved(Box<SavedPlan>),
+    Planned(planner::Request),
+}
+
+fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
+    let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {
+        Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display())).next(SAVE_ANEW)
+    })?;
+    let edited =
+        || Failure::refused("The saved plan is incomplete or was edited. Nothing was changed.").next(SAVE_ANEW);
+    let saved = saved.ok_or_else(edited)?;
+    refuse_what_is_refused(&saved.plan).map_err(|failure| failure.next(after_refusal(&saved.plan)))?;
+    Ok(saved)
+}
+
+const SAVE_ANEW: &str = "schema plan --out FILE";
+
+/// A saved plan was reviewed. Today's plan runs in its place only where it does the same, or a person has seen the difference.
+fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
+    let (text, differences, next) = match saved.difference(today) {
+        None => return Ok(()),
+        Some(Difference::Replanned(_)) if today.accepts(REPLANNED) => return Ok(()),
+        Some(Difference::Replanned(differences)) => (
+            "An earlier version made this plan. Its statements were planned anew, and would run in another way. Nothing was \
+             changed.",
+            differences,
+            this_command_with(&format!("--accept {REPLANNED}")),
+        ),
+        Some(Difference::Stale(changes)) => (
+            "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.",
+            changes,
+            SAVE_ANEW.to_owned(),
+        ),
+    };
+    Err(differences.into_iter().fold(Failure::refused(text), Failure::hint).next(next))
+}
+
+/// The next command after a refusal: the same with the codes that are open, where these are all that it takes.
+fn after_refusal(plan: &Plan) -> String {
+    if plan.refused().any(|statement| statement.open.is_empty()) {
+        return "schema plan FILE".to_owned();
+    }
+    let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
+    this_command_with(&format!("--accept {}", open.into_iter().collect::<Vec<_>>().join(",")))
+}
+
+pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
+    if plan.refused().next().is_none() {
+        return Ok(());
+    }
+    let mut failure = Failure::refused("The plan holds a statement that is refused. Nothing was changed.");
+    for statement in plan.refused() {
+        let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
+        let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
+        let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
+        failure = failure.hint(format!("{place}: {}", why.join(" ")));
+        for alternative in &statement.alternatives {
+            failure = failure.hint(alternative.text.clone());
+        }
+    }
+    Err(failure)
+}

@@ -1,0 +1,183 @@
+//! `schema plan`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::cli::planning::RequestArgs;
+use crate::cli::terminal::output::Format;
+use crate::cli::terminal::{output, screen};
+use crate::cli::{Global, input};
+use crate::cluster::Connector;
+use crate::config::{ConnectionArgs, Journal, Offline};
+use crate::ddl::model::Catalog;
+use crate::ddl::{ServerProfile, Term};
+use crate::engine;
+use crate::engine::commands::calibrate::calibrate;
+use crate::engine::planner::{self, Planned, unreadable};
+use crate::failure::{ExitCode, Failure};
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::{Apart, Drafter, Drafts, Keeping, Plan, Situation, build, keep};
+use crate::report;
+use crate::run::OpenRun;
+use crate::sql::{ServerVersion, Source};
+
+/// Says, statement by statement, what the server will do, which method, what it will cost and why.
+///
+/// Reads from the cluster and changes nothing. With --server-version it needs no cluster.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema plan migration.sql
+  schema plan -e 'ALTER TABLE app.t ADD COLUMN n INT'
+  schema plan --server-version 10.11 --schema dump.sql migration.sql
+  schema plan --out plan.json migration.sql && schema apply --plan plan.json")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    request: RequestArgs,
+    /// Plan for a server of this version, without any cluster: 11.8, 10.11.19, or what SELECT VERSION() prints.
+    #[arg(long, value_name = "V")]
+    server_version: Option<ServerVersion>,
+    /// CREATE TABLE statements of the tables concerned, as `mariadb-dump --no-data` prints them.
+    #[arg(long, value_name = "DUMP", requires = "server_version")]
+    schema: Option<PathBuf>,
+    /// Save the plan for `schema apply --plan`.
+    #[arg(long, value_name = "FILE", conflicts_with = "server_version")]
+    out: Option<PathBuf>,
+    /// Measure first how fast the nodes work, on scratch tables that are not replicated: 5 to 30 s.
+    #[arg(long, conflicts_with = "server_version")]
+    calibrate: bool,
+    /// How to print it.
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let (plan, findings, run) = match args.server_version {
+        Some(version) => (offline(&args, version, global)?, Vec::new(), None),
+        None => {
+            let (planned, run) = crate::cli::block_on(live(&args, global))?;
+            (planned.plan, planned.findings, run)
+        }
+    };
+    let shown = plan.shown();
+    match args.format {
+        Format::Human => {
+            let style = screen::of_stdout();
+            let first = run.as_ref().map_or_else(String::new, |run| report::run::open(run, style));
+            output::print(&format!("{first}{}", report::plan::human(&shown, &findings, global.detail(), style)))?;
+        }
+        Format::Json => {
+            output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
+        }
+    }
+    let refused = plan.refused().next().is_some();
+    match planner::failure(&findings) {
+        // What the plan says is the answer; that the cluster is not ready for it either is printed with it.
+        Some(failure) if !refused || failure.code == ExitCode::Unobservable => {
+            // The run is why, most likely, and was reported already.
+            let why = |run: OpenRun| {
+                let text = format!("The cluster is not ready for a schema change while run {} is open.", run.run);
+                Failure::new(failure.code, text).next(run.next())
+            };
+            return Err(run.map_or(failure.clone(), why));
+        }
+        _ => {}
+    }
+    if let Some(path) = &args.out {
+        save(&plan, path)?;
+    }
+    Ok(if refused { ExitCode::No } else { ExitCode::Done })
+}
+
+/// What `--format json` prints.
+#[derive(serde::Serialize)]
+struct PlanJson<'a> {
+    #[serde(flatten)]
+    plan: &'a Plan,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    checks: &'a [Finding],
+    /// The run that is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run: Option<serde_json::Value>,
+}
+
+fn save(plan: &Plan, path: &Path) -> Result<(), Failure> {
+    let text = serde_json::to_vec_pretty(plan)
+        .map_err(|error| Failure::usage(format!("The plan could not be put into JSON: {error}.")))?;
+    // It holds the statements as they were written, passwords of accounts included.
+    output::save(path, &text, output::Readers::Owner)
+}
+
+/// The plan, and the run that is open.
+async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>), Failure> {
+    let mut settings = match args.calibrate {
+        true => global.settings_to_change("schema plan --calibrate", "schema plan", &args.connection)?,
+        false => global.settings(&args.connection)?,
+    };
+    args.request.keep.adjust(&mut settings.policy);
+    let request = args.request.request(false)?;
+    let connector = Connector::open(&settings).await?;
+    if args.calibrate {
+        let costs = calibrate(&connector, &settings).await?;
+        output::note(&report::plan::calibration(&costs));
+    }
+    let (planned, run) =
+        tokio::join!(planner::plan(&connector, &settings, &request), engine::open_run(&connector, &settings));
+    let mut planned = planned.inspect_err(|_| output::note_open(&run))?;
+    // A journal that cannot be read is reported by whoever wants to write to it.
+    let run = run.ok().flatten();
+    if let Some(run) = &run {
+        // What the run has done to the nodes must not be put right one by one.
+        for finding in planned.findings.iter_mut().filter(|finding| finding.verdict >= Verdict::Failed) {
+            finding.advice = run.comes_first();
+        }
+    }
+    Ok((planned, run))
+}
+
+/// Without a cluster: what the version, the dump and the text show.
+fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
+    let mut policy = Offline::load(global.config.as_deref())?.policy;
+    args.request.keep.adjust(&mut policy);
+    let texts = args.request.texts()?;
+    let profile = ServerProfile::of(version);
+    let mut catalog = match &args.schema {
+        Some(dump) => read_dump(dump, &profile)?,
+        None => Catalog::new(profile.settings.clone()),
+    };
+    let database = args.request.database.as_deref();
+    catalog.default_database = database.map(ToOwned::to_owned);
+    let way = args.request.way();
+    let before = catalog.clone();
+    let drafter = Drafter { texts: &texts, way, database, profile: &profile };
+    let mut kept = Keeping::default();
+    if let Some(time) = policy.keep_dropped {
+        let written = drafter.draft(&mut catalog, &Apart::new()).map_err(unreadable)?;
+        kept = keep(&written.statements, &before, &BTreeMap::new(), Term::new(jiff::Timestamp::now(), time));
+        catalog = before;
+    }
+    let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut kept.instead);
+    let Drafts { statements: mut drafts, left_out } = drafts.map_err(unreadable)?;
+    kept.explain(&mut drafts);
+    if drafts.is_empty() {
+        return Err(planner::nothing_to_do(&texts, way, left_out));
+    }
+    let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
+    let situation = Situation {
+        wanted: args.request.method.into(),
+        accepted: &args.request.accept,
+        ..Situation::new(&version, &policy, &home)
+    };
+    let mut plan = build(drafts, &situation);
+    plan.left_out = left_out;
+    Ok(plan)
+}
+
+fn read_dump(path: &Path, profile: &ServerProfile) -> Result<Catalog, Failure> {
+    let bytes = input::read_file(path)?;
+    let mut catalog = Catalog::from_dump(Source::new(&bytes).text(), profile.settings.clone());
+    catalog.read_whole();
+    Ok(catalog)
+}

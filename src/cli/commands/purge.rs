@@ -1,0 +1,146 @@
+//! `schema purge`.
+
+use super::apply::{RunOptions, run_planned};
+use super::restore::{named, own_request, unseen};
+use crate::cli::Global;
+use crate::cli::planning::MethodArg;
+use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::output;
+use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cluster::Connector;
+use crate::config::{ConnectionArgs, Settings};
+use crate::ddl::{Kept, moment, purged};
+use crate::engine::commands::keep_dropped::kept;
+use crate::engine::planner::Planned;
+use crate::engine::{self, planner};
+use crate::failure::{ExitCode, Failure};
+use crate::migration::Text;
+use crate::run::Ending;
+
+/// Removes for good what was dropped with `keep_dropped` and whose time is over.
+///
+/// It is planned like any other change: where a large table would hold up the writes of the cluster, the nodes remove it
+/// one after the other, out of rotation. Asks before it begins.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema purge --dry-run
+  schema purge --yes
+  schema purge --leftovers
+  schema purge app.users.email")]
+pub(crate) struct Args {
+    /// Only these, also before their time: DB.TABLE or DB.TABLE.COLUMN, as `schema restore` lists them.
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Remove what runs have left and no open run needs: guard triggers, shadow columns, copies. `schema status` names them.
+    #[arg(long, conflicts_with = "names")]
+    leftovers: bool,
+    /// Print the plan, and stop before the first change.
+    #[arg(long)]
+    dry_run: bool,
+    /// How statements reach the nodes.
+    #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
+    method: MethodArg,
+    /// Accept a condition that the plan printed, by its code; may be repeated.
+    #[arg(long, value_name = "CODE", value_delimiter = ',')]
+    accept: Vec<String>,
+    #[command(flatten)]
+    consent: Consent,
+    /// What to print while it runs.
+    #[arg(long, value_enum, default_value_t)]
+    format: RunFormat,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(async {
+        let mut view = RunView::new(args.format, global);
+        let ended = purge(&args, global, &mut view).await;
+        match view.pass_on(ended)? {
+            Purged::Ran(ending) => Ok(view.finish(&ending)),
+            Purged::Idle(text) => view.finish_idle(&text),
+        }
+    })
+}
+
+enum Purged {
+    Ran(Ending),
+    /// Nothing was changed, and why.
+    Idle(String),
+}
+
+async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purged, Failure> {
+    let mut settings = match args.dry_run && global.read_only {
+        true => global.settings(&args.connection)?,
+        false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
+    };
+    let connector = global.connect(&settings).await?;
+    engine::may_begin(&connector, &settings).await?;
+    if args.leftovers {
+        return purge_leftovers(args, &connector, &mut settings, global, view).await;
+    }
+    let all = kept(&connector).await.map_err(unseen)?;
+    let wanted: Vec<Kept> = if args.names.is_empty() {
+        let now = jiff::Timestamp::now();
+        all.iter().filter(|one| one.is_due(now)).cloned().collect()
+    } else {
+        args.names.iter().map(|name| named(name, &all).cloned()).collect::<Result<_, _>>()?
+    };
+    if wanted.is_empty() {
+        let next = all.iter().min_by_key(|one| one.label.term.until);
+        let next = next.map(|one| format!(" The next is `{}`, on {}.", one.was(), moment(one.label.term.until)));
+        return Ok(Purged::Idle(format!("Nothing is to be removed yet.{}", next.unwrap_or_default())));
+    }
+    let statements = purged(&wanted);
+    let text =
+        |(number, (sql, _)): (usize, &(String, Vec<&Kept>))| Text::new(format!("purge {}", number + 1), sql.clone());
+    let texts: Vec<Text> = statements.iter().enumerate().map(text).collect();
+    let mut request = own_request(&mut settings, texts);
+    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
+    let mut planned = planner::plan(&connector, &settings, &request).await?;
+    // What cannot go today holds up nothing else.
+    let mut refused: Vec<String> = planned.plan.refused().map(|statement| statement.source.file.clone()).collect();
+    refused.dedup();
+    if !refused.is_empty() && refused.len() < request.texts.len() && args.names.is_empty() {
+        for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {
+            let names: Vec<String> = of.iter().map(|one| one.was()).collect();
+            let next = names.join(" ");
+            output::note(&format!("{}: left for now, see: schema purge --dry-run {next}", text.name));
+        }
+        request.texts.retain(|text| !refused.contains(&text.name));
+        planned = planner::plan(&connector, &settings, &request).await?;
+    }
+    carry_out(planned, args, &connector, &settings, global, view).await
+}
+
+async fn purge_leftovers(
+    args: &Args,
+    connector: &Connector,
+    settings: &mut Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Purged, Failure> {
+    let leftovers = engine::leftovers(connector, settings).await;
+    if leftovers.is_empty() {
+        return Ok(Purged::Idle("Nothing is left over.".to_owned()));
+    }
+    let texts = leftovers.iter().map(|one| Text::new("leftovers", one.drop_statement())).collect();
+    let mut request = own_request(settings, texts);
+    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
+    let planned = planner::plan(connector, settings, &request).await?;
+    carry_out(planned, args, connector, settings, global, view).await
+}
+
+async fn carry_out(
+    planned: Planned,
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Purged, Failure> {
+    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
+    let ending = run_planned(planned, &options, connector, settings, global, view).await?;
+    Ok(ending.map_or_else(|| Purged::Idle("This was a dry run: nothing was changed.".to_owned()), Purged::Ran))
+}

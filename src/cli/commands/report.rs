@@ -1,0 +1,113 @@
+//! `schema report`.
+
+use std::io::{IsTerminal, Write};
+use std::path::PathBuf;
+
+use crate::cli::Global;
+use crate::cli::terminal::output;
+use crate::cluster::Connector;
+use crate::cluster::journal::{Journal, RunRow};
+use crate::config::{ConnectionArgs, Settings};
+use crate::engine;
+use crate::failure::{ExitCode, Failure};
+use crate::report::page::{Story, notes_of_steps, page};
+use crate::report::track::Chunk;
+use crate::run::{RunKind, RunState};
+
+/// One self-contained HTML page for a run.
+///
+/// What was done and why, what each node did over time, how the cluster fared, what was predicted and what came of it,
+/// the exact statements, and for a run that stopped: where, why, and the next command. The page needs no network. It is
+/// made from the cluster's journal, so any host can write it, at any time.
+#[derive(Debug, clap::Args)]
+#[command(arg = output::human_only())]
+#[command(after_help = "Examples:
+  schema report --out run.html
+  schema report 20261121-024552-358ed9 --out change-4711.html")]
+pub(crate) struct Args {
+    /// The run, as `schema history` lists it. [default: the newest one]
+    #[arg(value_name = "RUN")]
+    run: Option<String>,
+    /// Write the page to this file. [default: standard output; on a terminal, RUN.html]
+    #[arg(long, short, value_name = "FILE")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(async {
+        let settings = global.settings(&args.connection)?;
+        let connector = Connector::open(&settings).await?;
+        let story = story(&connector, &settings, args.run.as_deref()).await?;
+        let html = page(&story);
+        let file = match args.out {
+            None if !std::io::stdout().is_terminal() => {
+                output::print_exactly(&html)?;
+                return Ok(ExitCode::Done);
+            }
+            out => out.unwrap_or_else(|| PathBuf::from(format!("{}.html", story.run))),
+        };
+        output::save(&file, html.as_bytes(), output::Readers::All)?;
+        if !global.quiet {
+            let _ = writeln!(anstream::stderr(), "The page of run {} is in {}.", story.run, file.display());
+        }
+        Ok(ExitCode::Done)
+    })
+}
+
+/// What the journal knows of a run; of the newest one when none is named.
+pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Option<&str>) -> Result<Story, Failure> {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let found = if !journal.exists().await? {
+        None
+    } else if let Some(typed) = run {
+        let runs = journal.history(u32::MAX).await?;
+        let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
+        let whole = crate::cli::run_id::whole(&ids, typed)?.to_owned();
+        runs.into_iter().find(|run| run.id == whole)
+    } else {
+        let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate);
+        journal.history(100).await?.into_iter().find(changes)
+    };
+    let Some(row) = found else {
+        return Err(Failure::usage("There is no run in the journal yet.").next("schema history"));
+    };
+    let parts = journal.track(&row.id, 0).await?;
+    let chunks: Vec<Chunk> = parts.into_iter().filter_map(|(_, part)| serde_json::from_value(part).ok()).collect();
+    let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {
+        let named = row.plan["nodes"].as_array().into_iter().flatten();
+        let name = |node: &serde_json::Value| node.as_str().or(node["name"].as_str()).map(str::to_owned);
+        let nodes: Vec<String> = named.filter_map(name).collect();
+        notes_of_steps(&journal.steps(&row.id).await?, &nodes)
+    } else {
+        Vec::new()
+    };
+    journal.close().await;
+    let RunRow { id, kind, mut state, title, plan, mut summary, holder, started, ended } = row;
+    if state == RunState::Running
+        && let Some(left) = engine::cut_off(connector, settings, &id).await?
+    {
+        // No process survived to record how it ended.
+        state = if left.must_be_ended() { RunState::Stopped } else { RunState::CutOff };
+        summary = serde_json::json!({ "outcome": "resumable", "text": left.what() });
+    }
+    let cluster = connector.cluster_name().await;
+    let mut people: Vec<String> = chunks.iter().map(|chunk| chunk.by.clone()).filter(|by| !by.is_empty()).collect();
+    people.dedup();
+    Ok(Story {
+        run: id,
+        kind,
+        state,
+        title,
+        holder: if people.is_empty() { holder } else { people.join(", then ") },
+        cluster,
+        started,
+        ended,
+        plan,
+        summary,
+        chunks,
+        notes,
+        now: engine::now(),
+    })
+}

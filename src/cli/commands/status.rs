@@ -1,0 +1,154 @@
+//! `schema status`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::status_follow::follow;
+use crate::balancer::Fleet;
+use crate::cli::terminal::output::Format;
+use crate::cli::terminal::{output, screen};
+use crate::cli::{Global, block_on};
+use crate::cluster::facts::{Tables, observe_all, tables};
+use crate::cluster::{ClusterError, Connector};
+use crate::config::{ConnectionArgs, Settings};
+use crate::engine::commands::keep_dropped::kept;
+use crate::engine::scratch::database::clean;
+use crate::engine::{leftovers, open_run};
+use crate::failure::{ExitCode, Failure};
+use crate::lint::{TableSize, TableStats};
+use crate::plan::facts::Unseen;
+use crate::report;
+use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
+
+/// Over which time rates are taken.
+const SAMPLE: Duration = Duration::from_millis(500);
+
+/// Cluster, nodes, balancers, and the run in progress.
+///
+/// Shows what each balancer says beside what the cluster says, and names what does not fit together. Ends with 4 when
+/// a node, a balancer or the journal could not be seen.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema status
+  schema status --node 10.0.0.1 --user schema_look --ask-pass
+  schema status --export-stats sizes.json && schema lint --stats sizes.json db/migrations")]
+pub(crate) struct Args {
+    /// Write the rows and bytes of every table to this file, for `schema lint --stats`.
+    #[arg(long, value_name = "FILE")]
+    export_stats: Option<PathBuf>,
+    /// Show the run in progress live, as the terminal that started it does, until it ends.
+    #[arg(long, conflicts_with_all = ["export_stats", "format"])]
+    follow: bool,
+    /// How to print the answer.
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings(&args.connection)?;
+    block_on(async {
+        let connector = Connector::open(&settings).await?;
+        if args.follow {
+            return follow(&connector, &settings, global.quiet).await;
+        }
+        let status = observed(&connector, &settings).await?;
+        match args.format {
+            Format::Json => output::print_json(&report::status::json(&status))?,
+            Format::Human => output::print(&report::status::human(&status, screen::of_stdout()))?,
+        }
+        if let Some(file) = &args.export_stats {
+            let stats = stats(&connector).await?;
+            let text = serde_json::to_string_pretty(&stats)
+                .map_err(|error| Failure::usage(format!("{} cannot be written: {error}.", file.display())))?;
+            output::save(file, format!("{text}\n").as_bytes(), output::Readers::All)?;
+            if !global.quiet {
+                output::note(&format!(
+                    "The sizes of {} tables are in {}; `schema lint --stats {1}` reads them.",
+                    stats.tables.len(),
+                    file.display()
+                ));
+            }
+        }
+        Ok(if status.is_complete() { ExitCode::Done } else { ExitCode::Unobservable })
+    })
+}
+
+/// Looks at everything that is configured.
+pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
+    let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
+    let (nodes, balancers, run, kept, leftovers, ()) = tokio::join!(
+        observe_all(connector, SAMPLE),
+        balancers(&fleet),
+        open_run(connector, settings),
+        kept(connector),
+        leftovers(connector, settings),
+        clean(connector)
+    );
+    let unseen = |error: ClusterError| Unseen {
+        why: error.to_string().trim_end_matches('.').to_owned(),
+        grant: error.grant().map(ToOwned::to_owned),
+    };
+    let (run, kept) = (run.map_err(unseen), kept.map_err(unseen));
+    Ok(Status { nodes, balancers, run, kept, leftovers, at: jiff::Timestamp::now() })
+}
+
+async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {
+    let answers = fleet.observe().await;
+    answers
+        .into_iter()
+        .map(|(name, view)| match view {
+            Err(error) => {
+                BalancerStatus { name, error: Some(error.message), nodes: BTreeMap::new(), notes: Vec::new() }
+            }
+            Ok(view) => BalancerStatus {
+                name,
+                error: None,
+                nodes: view
+                    .nodes
+                    .into_iter()
+                    .map(|node| {
+                        let standing = NodeInBalancer {
+                            standing: node.standing.word().to_owned(),
+                            usable: node.standing.is_usable(),
+                            sessions: node.sessions,
+                            places: node
+                                .places
+                                .iter()
+                                .map(|place| format!("{}: {}", place.name, place.status))
+                                .collect(),
+                        };
+                        (node.node, standing)
+                    })
+                    .collect(),
+                notes: view.notes,
+            },
+        })
+        .collect()
+}
+
+/// Every table's size on the node where it is largest.
+async fn stats(connector: &Connector) -> Result<TableStats, Failure> {
+    let seen = connector
+        .look_at_all(async |session| {
+            let version = session.version_text().to_owned();
+            Ok((version, tables(session, Tables::All).await?))
+        })
+        .await;
+    let mut stats = TableStats { v: 1, server_version: None, tables: BTreeMap::new() };
+    for node in seen {
+        let (version, seen) = node?;
+        stats.server_version.get_or_insert(version);
+        for (name, facts) in seen.tables {
+            // Both are there for every table that can be opened; one that cannot has no size to report.
+            let (Some(rows), Some(bytes)) = (facts.rows, facts.bytes()) else { continue };
+            let largest = stats.tables.entry(name.to_string()).or_insert(TableSize { rows, bytes });
+            largest.rows = largest.rows.max(rows);
+            largest.bytes = largest.bytes.max(bytes);
+        }
+    }
+    Ok(stats)
+}

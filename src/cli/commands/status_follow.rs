@@ -1,0 +1,106 @@
+//! `schema status --follow`: a run that goes on elsewhere, from its events in the journal.
+
+use std::io::Write;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde::Deserialize;
+use tokio::time::sleep;
+
+use crate::cli::terminal::live_view::Live;
+use crate::cli::terminal::output;
+use crate::cluster::Connector;
+use crate::cluster::journal::Journal;
+use crate::config::Settings;
+use crate::engine::{now, open_run};
+use crate::failure::{ExitCode, Failure};
+use crate::report::track::{Board, Chunk};
+use crate::run::{Life, RunState};
+
+/// How often the journal is read.
+const EVERY: Duration = Duration::from_secs(1);
+/// How long a node that holds the journal may be out of reach.
+const PATIENCE: u32 = 60;
+/// How many readings may be the same before it is asked whether the run's process lives. A run says how it stands every ten seconds
+/// at least.
+const SILENT: u32 = 15;
+
+/// Shows the open run until it ends.
+pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<ExitCode, Failure> {
+    let Some(open) = open_run(connector, settings).await? else {
+        output::print("No run is open. There is nothing to follow.")?;
+        return Ok(ExitCode::Done);
+    };
+    let board = Board { doing: format!("waiting for the first event of run {}", open.run), ..Board::default() };
+    // How far the clock here is ahead of the one there. The fastest update gives the best estimate.
+    let followed = Arc::new(Mutex::new((board, f64::INFINITY)));
+    let shown = Arc::clone(&followed);
+    let stands = move || {
+        let (board, ahead) = &*shown.lock().unwrap_or_else(PoisonError::into_inner);
+        (board.clone(), now() - ahead)
+    };
+    let live = if quiet { None } else { Live::start(stands) };
+    // A statement on all nodes holds up who waits for the last write; what is known already will do.
+    let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
+    let mut printed = 0;
+    let (mut missed, mut same) = (0, 0);
+    loop {
+        match journal.standing(&open.run).await {
+            Ok((state, standing)) => {
+                missed = 0;
+                same += 1;
+                if let Some(standing) = standing.and_then(|standing| serde_json::from_value::<Board>(standing).ok()) {
+                    // On a node that is drained this session would be a client that never leaves.
+                    let away = standing.nodes.iter().find(|row| !standing.serves(&row.node));
+                    journal.avoid(away.map(|row| row.node.clone())).await;
+                    if live.is_none() && !quiet {
+                        printed = print_notes(&mut journal, &standing, printed).await;
+                    }
+                    let (shown, ahead) = &mut *followed.lock().unwrap_or_else(PoisonError::into_inner);
+                    if *shown != standing {
+                        *ahead = ahead.min(now() - standing.heard);
+                        (*shown, same) = (standing, 0);
+                    }
+                }
+                if state != RunState::Running {
+                    break;
+                }
+                if same > SILENT {
+                    same = 0;
+                    if let Some(left) = open_run(connector, settings).await?.filter(|run| run.life != Life::Alive) {
+                        drop(live);
+                        journal.close().await;
+                        output::print(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
+                        return Ok(ExitCode::Done);
+                    }
+                }
+            }
+            Err(error) if missed >= PATIENCE => return Err(error.into()),
+            Err(_) => missed += 1,
+        }
+        sleep(EVERY).await;
+    }
+    let row = journal.run(&open.run).await?;
+    journal.close().await;
+    drop(live);
+    let Some(row) = row else { return Ok(ExitCode::Done) };
+    let text = row.summary["text"].as_str().or(row.summary["reason"].as_str()).unwrap_or_default();
+    let text = if text.is_empty() { String::new() } else { format!("\n  {text}") };
+    output::print(&format!(
+        "Run {} ended: {}.{text}\n  Full report: schema report {0}\n",
+        row.id,
+        row.state.to_string().replace('_', " ")
+    ))?;
+    Ok(ExitCode::Done)
+}
+
+/// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
+async fn print_notes(journal: &mut Journal, board: &Board, printed: u64) -> u64 {
+    // What cannot be read now is read the next time.
+    let Ok(parts) = journal.track(&board.run, printed).await else { return printed };
+    let chunks = parts.iter().filter_map(|(_, part)| Chunk::deserialize(part).ok());
+    for note in chunks.flat_map(|chunk| chunk.notes).filter(|note| !note.text.is_empty()) {
+        let _ = writeln!(anstream::stderr(), "{:7.2} s  {}", note.at - board.began, note.text);
+    }
+    parts.last().map_or(printed, |(number, _)| *number)
+}

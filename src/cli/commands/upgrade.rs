@@ -1,0 +1,243 @@
+//! `schema upgrade`.
+
+use std::pin::Pin;
+
+use clap::Subcommand;
+
+use super::resume::Gone;
+use crate::cli::Global;
+use crate::cli::metrics::MetricsArg;
+use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::output::{self, Format, print, print_json};
+use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::config::ConnectionArgs;
+use crate::engine::open_run;
+use crate::engine::upgrade::{Options, Upgrader, status};
+use crate::failure::{ExitCode, Failure};
+use crate::plan::check::Verdict;
+use crate::upgrade::{UpgradePlan, VerdictWord, human};
+
+/// Minor-version rolling upgrade of the server binaries, node by node.
+///
+/// Each node in turn leaves the load balancers, stops cleanly, gets the new binaries by the commands of `[upgrade]`
+/// in schema.toml, comes back, is verified and serves again before the next one is touched.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  schema upgrade plan --to 10.11.19
+  schema upgrade run --to 10.11.19 --watch 10m
+  schema upgrade resume
+  schema upgrade run --rollback")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Plan(Plan),
+    Run(Run),
+    Resume(Resume),
+    Status(Status),
+}
+
+/// Where the upgrade goes.
+#[derive(Debug, clap::Args)]
+struct Destination {
+    /// The version to go to, such as 10.11.19 or the package's 1:10.11.19-0+deb12u1. [default: what the packages offer]
+    #[arg(long, value_name = "VERSION")]
+    to: Option<String>,
+    /// Take upgraded nodes back to the version that they had before.
+    #[arg(long)]
+    rollback: bool,
+    /// Take responsibility for a check that refuses; repeat it for several.
+    #[arg(long, value_name = "CODE")]
+    accept: Vec<String>,
+}
+
+/// How a run behaves.
+#[derive(Debug, clap::Args)]
+struct RunArgs {
+    /// Ask before each node.
+    #[arg(long)]
+    confirm_each: bool,
+    /// Watch the cluster for this long after the last node, such as 10m.
+    #[arg(long, value_name = "TIME")]
+    watch: Option<String>,
+    #[command(flatten)]
+    gone: Gone,
+    #[command(flatten)]
+    metrics: MetricsArg,
+    /// human: progress on stderr and a report on stdout; ndjson: one event a line on stdout.
+    #[arg(long, value_enum, default_value_t)]
+    format: RunFormat,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// Says what an upgrade would do, and whether it may be done. Reads only.
+#[derive(Debug, clap::Args)]
+struct Plan {
+    #[command(flatten)]
+    destination: Destination,
+    /// human or json.
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// Upgrades the nodes one after the other, or takes them back.
+#[derive(Debug, clap::Args)]
+struct Run {
+    #[command(flatten)]
+    destination: Destination,
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+/// Goes on with an upgrade that stopped half-way.
+#[derive(Debug, clap::Args)]
+struct Resume {
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+/// Says how far the newest upgrade is.
+#[derive(Debug, clap::Args)]
+struct Status {
+    /// human or json.
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(async {
+        match args.action {
+            Action::Plan(plan) => make_plan(plan, global).await,
+            Action::Run(Run { destination, run }) => upgrade(Some(destination), run, global).await,
+            Action::Resume(Resume { run }) => upgrade(None, run, global).await,
+            Action::Status(status) => show_status(status, global).await,
+        }
+    })
+}
+
+async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings(&args.connection)?;
+    let mut upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
+    if args.format == Format::Human {
+        output::note_open(&upgrader.open_run().await);
+    }
+    let plan = upgrader.plan(&args.destination.added_to(Options::default())).await?;
+    match args.format {
+        Format::Human => print(&human(&plan))?,
+        Format::Json => print_json(&PlanJson { plan: &plan, verdict: plan.verdict(), done: plan.is_done() })?,
+    }
+    Ok(match plan.verdict() {
+        Verdict::Passed | Verdict::Limited | Verdict::Warned => ExitCode::Done,
+        Verdict::Failed => ExitCode::No,
+        Verdict::Unseen => ExitCode::Unobservable,
+    })
+}
+
+#[derive(serde::Serialize)]
+struct PlanJson<'a> {
+    #[serde(flatten)]
+    plan: &'a UpgradePlan,
+    #[serde(with = "VerdictWord")]
+    verdict: Verdict,
+    done: bool,
+}
+
+/// Begins an upgrade to a destination, or resumes the open one.
+async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Global) -> Result<ExitCode, Failure> {
+    let metrics = args.metrics.start(global)?;
+    let mut view = RunView::new(args.format, global);
+    let ended = async {
+        let (command, instead) = match destination {
+            Some(_) => ("schema upgrade run", "schema upgrade plan"),
+            None => ("schema upgrade resume", "schema upgrade status"),
+        };
+        let settings = global.settings_to_change(command, instead, &args.connection)?;
+        global.recorder.announce("upgrade", &settings);
+        let options = args.options()?;
+        let upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
+        match destination {
+            Some(destination) => {
+                let agree =
+                    |plan: &UpgradePlan, cluster: &str| args.consent.get_for(&human(plan), cluster, "Begin this");
+                upgrader.run(&destination.added_to(options), &mut view, agree).await
+            }
+            None => {
+                let agree = |run: &str, cluster: &str| args.consent.get_for(run, cluster, "Go on with this upgrade");
+                upgrader.resume(&options, &mut view, agree).await
+            }
+        }
+    }
+    .await;
+    metrics.finish(view.finish_upgrade(ended))
+}
+
+async fn show_status(args: Status, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings(&args.connection)?;
+    let connector = global.connect(&settings).await?;
+    if args.format == Format::Human {
+        output::note_open(&open_run(&connector, &settings).await);
+    }
+    let status = status(&connector, &settings).await?;
+    match (args.format, status) {
+        (Format::Json, status) => print_json(&status.unwrap_or_default())?,
+        (Format::Human, None) => print("The journal knows of no upgrade.\n")?,
+        (Format::Human, Some(status)) => print(&status_text(&status))?,
+    }
+    Ok(ExitCode::Done)
+}
+
+fn status_text(status: &serde_json::Value) -> String {
+    let text = |value: &serde_json::Value| value.as_str().unwrap_or("-").to_owned();
+    let mut out = format!("Run {} ({}): {}\n", text(&status["run"]), text(&status["state"]), text(&status["title"]));
+    for node in status["nodes"].as_array().into_iter().flatten() {
+        out += &format!(
+            "  {}  {}  {}  last step: {}\n",
+            text(&node["node"]),
+            text(&node["version"]),
+            text(&node["state"]),
+            text(&node["step"])
+        );
+    }
+    out
+}
+
+impl Destination {
+    fn added_to(self, options: Options) -> Options {
+        Options { to: self.to, rollback: self.rollback, accept: self.accept, ..options }
+    }
+}
+
+impl RunArgs {
+    fn options(&self) -> Result<Options, Failure> {
+        let watch = self.watch.as_deref().map(crate::config::parse_duration).transpose();
+        let watch = watch.map_err(|why| Failure::usage(format!("--watch: {why}.")))?;
+        if self.confirm_each && Terminal::open().is_none() {
+            return Err(Failure::usage("--confirm-each asks before each node, and there is no terminal to ask on."));
+        }
+        let gone = self.gone.balancers.clone();
+        Ok(Options { confirm: self.confirm_each.then_some(confirm), watch, gone, ..Options::default() })
+    }
+}
+
+fn confirm(question: &str) -> Pin<Box<dyn Future<Output = bool>>> {
+    let question = question.to_owned();
+    let paused = crate::cli::terminal::live_view::pause();
+    // A thread of its own, which is not joined when the run ends before the answer.
+    let (answer, answered) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || answer.send(Terminal::open().is_some_and(|mut terminal| terminal.yes(&question))));
+    Box::pin(async move {
+        let answer = answered.await.unwrap_or(false);
+        drop(paused);
+        answer
+    })
+}

@@ -1,0 +1,126 @@
+//! The one question that a command asks before it changes something. Every such command asks it here.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+
+use super::screen;
+use crate::failure::Failure;
+use crate::plan::shell_word;
+use crate::report::{Style, one_line, page, printable};
+use crate::sql::without_secrets;
+
+/// `--yes`.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub(crate) struct Consent {
+    /// Answer yes to the question that the command asks, also where it destroys data.
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+/// What a person has to agree to.
+pub(crate) struct Question<'a> {
+    /// What will be done, for a terminal of that look.
+    pub(crate) page: &'a dyn Fn(Style) -> String,
+    /// The cluster, in words.
+    pub(crate) cluster: &'a str,
+    /// The data that will be lost, a sentence each.
+    pub(crate) destroys: Vec<String>,
+    /// A person has accepted that already, with `--accept data-loss` or when the run began.
+    pub(crate) accepted: bool,
+    /// The question without its end: "Run this".
+    pub(crate) words: &'a str,
+    /// The option that gives the word where there is no terminal.
+    pub(crate) option: &'a str,
+}
+
+impl Consent {
+    /// Asks whether to do something that destroys no data. `words` is the question without its end.
+    pub(crate) fn get_for(self, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
+        let page = &|_| page.to_owned();
+        self.get(&Question { page, cluster, destroys: Vec::new(), accepted: false, words, option: "--yes" })
+    }
+
+    /// Asks on the terminal, also where standard input is a pipe. Without a terminal the command goes on, unless it would
+    /// destroy data.
+    ///
+    /// # Errors
+    /// When the answer is no, or when data would be lost and no prompt is possible (exit 3).
+    pub(crate) fn get(self, question: &Question<'_>) -> Result<(), Failure> {
+        if self.yes {
+            return Ok(());
+        }
+        let _paused = super::live_view::pause();
+        match Terminal::open() {
+            Some(mut terminal) => {
+                if terminal.asks(question) {
+                    Ok(())
+                } else {
+                    Err(Failure::refused("You did not say yes. Nothing was changed."))
+                }
+            }
+            None if question.destroys.is_empty() || question.accepted => Ok(()),
+            None => {
+                let text = "This destroys data, and there is no terminal to ask on. Nothing was changed.";
+                let losses = question.destroys.iter().map(|loss| printable(loss).into_owned());
+                Err(losses.fold(Failure::refused(text), Failure::hint).next(this_command_with(question.option)))
+            }
+        }
+    }
+}
+
+/// The command line that was typed, with one more option.
+pub(crate) fn this_command_with(option: &str) -> String {
+    let words = std::env::args().skip(1).map(|word| shell_word(&without_secrets(&word)));
+    let typed: Vec<String> = std::iter::once("schema".to_owned()).chain(words).collect();
+    printable(&format!("{} {option}", typed.join(" "))).into_owned()
+}
+
+/// The terminal that the process was started from, wherever its standard streams lead.
+pub(crate) struct Terminal(File);
+
+impl Terminal {
+    /// `None` when there is none, or when somebody else is using it: a process in the background would be stopped.
+    pub(crate) fn open() -> Option<Self> {
+        let terminal = File::options().read(true).write(true).open("/dev/tty").ok()?;
+        in_foreground().then_some(Self(terminal))
+    }
+
+    fn asks(&mut self, question: &Question<'_>) -> bool {
+        let style = screen::of_terminal(&self.0);
+        let (shown, cluster) = ((question.page)(style), one_line(question.cluster));
+        if question.destroys.is_empty() {
+            return self.yes(&format!("{shown}\n{} on {cluster}?", question.words));
+        }
+        let losses = question.destroys.iter().map(|loss| format!("  {}\n", style.bad(&one_line(loss))));
+        let head = style.bad(&format!("This destroys data on {cluster}:"));
+        self.yes(&format!("{shown}\n{head}\n{}{} now?", losses.collect::<String>(), question.words))
+    }
+
+    /// Puts a question that is answered with a line.
+    pub(crate) fn line(&mut self, question: &str) -> String {
+        let mut answer = String::new();
+        let put = write!(self.0, "{question}").and_then(|()| self.0.flush());
+        // What cannot be read is an empty answer, for which there is a default.
+        let _ = put.and_then(|()| BufReader::new(&self.0).read_line(&mut answer));
+        answer.trim().to_owned()
+    }
+
+    /// Puts a question that is answered with yes or no. Anything but yes is a no.
+    pub(crate) fn yes(&mut self, question: &str) -> bool {
+        let mut answer = String::new();
+        let put = write!(self.0, "{} [y/N] ", page(question)).and_then(|()| self.0.flush());
+        let read = put.and_then(|()| BufReader::new(&self.0).read_line(&mut answer));
+        read.is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+    }
+}
+
+/// Whether the terminal listens to this process. `/proc/self/stat` has the process group and that of the terminal after the
+/// name of the program, as the third and the sixth field.
+fn in_foreground() -> bool {
+    let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else { return true };
+    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
+    match (fields.get(2), fields.get(5)) {
+        (Some(own), Some(terminal)) => own == terminal,
+        _ => true,
+    }
+}

@@ -1,0 +1,7 @@
+//! What a person sees and answers.
+
+pub(crate) mod consent;
+pub(crate) mod live_view;
+pub(crate) mod output;
+pub(crate) mod run_view;
+pub(crate) mod screen;

@@ -1,0 +1,641 @@
+//! What runs write down, in the cluster itself: three small InnoDB tables in a database of their own.
+//!
+//! `lease` holds one row (see [`super::lease`]), `run` one row a run, `journal` one row for each step's intent with
+//! the state that the step finds. Every write is one transaction that moves the lease's beat and does nothing at all
+//! when the token is no longer the holder's.
+
+mod nested_runs;
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+pub(crate) use nested_runs::WITHIN;
+
+use super::lease::{Holder, LeaseRow};
+use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
+use crate::run::{RunKind, RunState};
+use crate::server_error;
+
+/// How often a write that lost against another transaction is tried again.
+const RETRIES: u32 = 8;
+/// A node that has not let a new session in by then is taken for frozen. Another run takes the lease after 10 s without a beat.
+const GREETS_WITHIN: Duration = Duration::from_secs(4);
+/// How long a cluster may take to find its quorum again when a run is being written down.
+const QUORUM_WITHIN: Duration = Duration::from_secs(30);
+/// How long a write waits for a node that has not caught up with our own last write.
+const LAGGING: Duration = Duration::from_millis(50);
+/// How the journal's sessions are set up. Texts are quoted for a mode without NO_BACKSLASH_ESCAPES; its tables must be
+/// made on every node, and a row that does not fit must be an error, whatever the server's globals say.
+const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_method = 'TOI', innodb_lock_wait_timeout = 5, \
+    lock_wait_timeout = 5";
+
+/// What is known of a run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RunRow {
+    /// Its id: sortable by time.
+    pub id: String,
+    /// Its command.
+    pub kind: RunKind,
+    /// How far it has come.
+    pub state: RunState,
+    /// One line for people.
+    pub title: String,
+    /// The plan, as JSON.
+    pub plan: Value,
+    /// How it ended, as JSON; null while it runs.
+    pub summary: Value,
+    /// The process that began it or took it over last.
+    pub holder: String,
+    /// When it began and ended, UTC, by the clock of the node that was written to.
+    pub started: String,
+    /// `None` while it is open.
+    pub ended: Option<String>,
+}
+
+impl RunRow {
+    /// Whether something is left to be done or decided.
+    pub(crate) fn is_open(&self) -> bool {
+        RunState::OPEN.contains(&self.state)
+    }
+}
+
+/// A run that begins.
+#[derive(Clone, Debug)]
+pub struct NewRun {
+    /// Its command.
+    pub kind: RunKind,
+    /// One line for people. No secrets.
+    pub title: String,
+    /// The plan. No secrets.
+    pub plan: Value,
+}
+
+/// Whether the lease was taken.
+#[derive(Clone, Debug)]
+pub enum Taken {
+    /// It is this run's now, with this token.
+    Ours(u64),
+    /// Somebody holds it.
+    Held(LeaseRow),
+    /// Another process took and released it since the last read, so the runs must be read again.
+    Moved,
+}
+
+/// Why a write did not happen.
+#[derive(Debug)]
+pub enum WriteError {
+    /// Another run holds the lease now.
+    Lost(LeaseRow),
+    /// No node took the write.
+    Cluster(ClusterError),
+}
+
+impl From<ClusterError> for WriteError {
+    fn from(error: ClusterError) -> Self {
+        Self::Cluster(error)
+    }
+}
+
+/// A kind or a state as a string of SQL.
+fn word(value: impl Display) -> String {
+    quote_text(&value.to_string())
+}
+
+/// The same as a list for IN.
+fn words(values: &[impl Display]) -> String {
+    values.iter().map(word).collect::<Vec<_>>().join(", ")
+}
+
+/// The journal in the cluster, through one node at a time.
+#[derive(Debug)]
+pub struct Journal {
+    connector: Connector,
+    database: String,
+    /// The node that must not be written through: it is out of rotation.
+    avoid: Option<String>,
+    /// Reads wait for what the cluster has committed, and with it for a statement in TOI.
+    causal: bool,
+    /// The node that has not taken the last statement: it is asked last.
+    unfit: Option<String>,
+    session: Option<Session>,
+}
+
+impl Journal {
+    /// Remembers where the journal is. Nothing is sent.
+    pub fn new(connector: Connector, database: &str) -> Self {
+        Self { connector, database: quote_name(database), avoid: None, causal: true, unfit: None, session: None }
+    }
+
+    /// The journal as some node knows it now: a moment old, perhaps, but readable while a statement in TOI holds everything up.
+    pub(crate) fn as_known(connector: Connector, database: &str) -> Self {
+        Self { causal: false, ..Self::new(connector, database) }
+    }
+
+    /// The cluster that it is in.
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
+    /// The quoted name of its database.
+    pub fn database(&self) -> &str {
+        &self.database
+    }
+
+    /// Writes go through any node but this one from now on.
+    pub(crate) async fn avoid(&mut self, node: Option<String>) {
+        if let Some(session) = self.session.take_if(|session| Some(session.node()) == node.as_deref()) {
+            session.close().await;
+        }
+        self.avoid = node;
+    }
+
+    /// The thread numbers of its sessions, by node, so that they are not taken for a client's.
+    pub fn thread(&self) -> Option<(String, u64)> {
+        self.session.as_ref().map(|session| (session.node().to_owned(), u64::from(session.thread_id())))
+    }
+
+    /// A session with a node that is part of the primary component.
+    pub(super) async fn session(&mut self) -> Result<&mut Session, ClusterError> {
+        if !self.session.as_ref().is_some_and(Session::is_usable) {
+            self.session = Some(self.connect().await?);
+        }
+        self.session
+            .as_mut()
+            .ok_or_else(|| ClusterError::Unsupported("No node accepts writes to the journal.".to_owned()))
+    }
+
+    async fn connect(&self) -> Result<Session, ClusterError> {
+        let (mut last, mut standby) = (None, None);
+        let mut nodes: Vec<_> = self.connector.nodes().iter().collect();
+        nodes.sort_by_key(|node| self.unfit.as_ref() == Some(&node.name));
+        for node in nodes.into_iter().filter(|node| self.avoid.as_deref() != Some(&node.name)) {
+            match self.connect_to(node).await {
+                // It does for reading, and for an account that may write there.
+                Ok(Some((session, true))) => drop(standby.get_or_insert(session)),
+                Ok(Some((session, false))) => return Ok(session),
+                Ok(None) => {}
+                Err(error) => last = Some(error),
+            }
+        }
+        if let Some(session) = standby {
+            return Ok(session);
+        }
+        Err(last.unwrap_or_else(|| {
+            ClusterError::Unsupported("No node in service accepts writes to the journal.".to_owned())
+        }))
+    }
+
+    /// A session, and whether the node has `read_only`. `None` where the node is not in service.
+    async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
+        let mut session = self.connector.session(node).await?;
+        let ready = session
+            .query(
+                "SELECT COUNT(*) = 2 FROM information_schema.GLOBAL_STATUS WHERE (VARIABLE_NAME = 'WSREP_READY' AND \
+                 VARIABLE_VALUE = 'ON') OR (VARIABLE_NAME = 'WSREP_LOCAL_STATE' AND VARIABLE_VALUE = '4')",
+            )
+            .await?
+            .scalar::<bool>()?;
+        if ready != Some(true) {
+            session.close().await;
+            return Ok(None);
+        }
+        let sets = session.query_all(&format!("{SETTINGS}; SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF')")).await?;
+        let read_only = sets.last().map(Rows::scalar::<bool>).transpose()?.flatten() == Some(false);
+        if self.causal {
+            // What was written through another node, the tables themselves included, may not be here yet.
+            session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;
+        }
+        Ok(Some((session, read_only)))
+    }
+
+    /// After an error that another node may not give: one that has lost its cluster, is read-only, or has a full disk.
+    fn try_another_node(&mut self) {
+        if let Some(session) = self.session.take() {
+            self.unfit = Some(session.node().to_owned());
+        }
+    }
+
+    /// Finds a node in service, so that what follows takes no longer than its answers.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub async fn open(&mut self) -> Result<(), ClusterError> {
+        self.session().await.map(drop)
+    }
+
+    /// The rows of one query, as of the last write in the cluster.
+    pub(super) async fn read(&mut self, sql: &str) -> Result<Rows, ClusterError> {
+        let wait = u8::from(self.causal);
+        let sql = format!("SET SESSION wsrep_sync_wait = {wait}; {sql}; SET SESSION wsrep_sync_wait = 0");
+        let mut tries = RETRIES;
+        loop {
+            let session = self.session().await?;
+            match session.query_all(&sql).await {
+                Ok(sets) => return Ok(sets.into_iter().next().unwrap_or_default()),
+                Err(error) => {
+                    // What follows an error is not run.
+                    if session.is_usable() {
+                        session.query_all("SET SESSION wsrep_sync_wait = 0").await?;
+                    }
+                    tries -= 1;
+                    match error.code() {
+                        _ if tries == 0 => return Err(error),
+                        // The tables are just being made by somebody else.
+                        Some(server_error::LOCK_DEADLOCK) => {}
+                        _ if error.is_not_ready() => self.try_another_node(),
+                        _ => return Err(error),
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether the tables are there.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub async fn exists(&mut self) -> Result<bool, ClusterError> {
+        let sql = format!("SELECT COUNT(*) FROM {}.lease", self.database);
+        Ok(self.count(&sql).await?.is_some())
+    }
+
+    /// The same, and `None` also where somebody has dropped one of the other tables.
+    async fn whole_lease_rows(&mut self) -> Result<Option<u64>, ClusterError> {
+        let sql = format!(
+            "SELECT COUNT(*) FROM {db}.lease WHERE NOT EXISTS (SELECT 1 FROM {db}.run WHERE 0) AND NOT EXISTS (SELECT 1 FROM \
+             {db}.journal WHERE 0)",
+            db = self.database
+        );
+        self.count(&sql).await
+    }
+
+    async fn count(&mut self, sql: &str) -> Result<Option<u64>, ClusterError> {
+        match self.read(sql).await {
+            Ok(rows) => Ok(Some(rows.scalar()?.unwrap_or_default())),
+            Err(error) if error.is_missing_table() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes the database and the tables where they are missing. May be repeated, and by several at a time.
+    ///
+    /// # Errors
+    /// When a privilege is missing or no node can be asked.
+    pub async fn create(&mut self) -> Result<(), ClusterError> {
+        let mut tries = RETRIES;
+        // With the row of the lease, which comes last, everything is there.
+        while !matches!(self.whole_lease_rows().await?, Some(1..)) {
+            tries -= 1;
+            match self.make().await {
+                // Somebody else makes them at the same time.
+                Err(error) if is_conflict(&error) && tries > 0 => {}
+                made => return made,
+            }
+        }
+        Ok(())
+    }
+
+    async fn make(&mut self) -> Result<(), ClusterError> {
+        let statements = schema(&self.database);
+        let session = self.session().await?;
+        for statement in statements {
+            session.execute(&statement, Some(Duration::from_secs(60))).await?;
+        }
+        Ok(())
+    }
+
+    /// The lease as it stands, as of the last write in the cluster.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub async fn lease(&mut self) -> Result<LeaseRow, ClusterError> {
+        let database = self.database.clone();
+        LeaseRow::of(&self.read(&LeaseRow::query(&database)).await?, &database)
+    }
+
+    /// Takes the lease for a run that begins, or for one that is open. `seen` is the lease as it was found, free or held by
+    /// somebody dead, before the runs were looked at; nobody may have held it since.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub async fn take(&mut self, run: &str, new: Option<&NewRun>, seen: &LeaseRow) -> Result<Taken, ClusterError> {
+        let holder = Holder::this();
+        let sql = self.taking(run, new, seen, &holder);
+        let mut sent = false;
+        for _ in 0..RETRIES {
+            let lease = if sent { self.lease_again().await? } else { self.lease().await? };
+            sent = true;
+            // The answer to an earlier try was not heard.
+            if lease.holder.as_ref() == Some(&holder) {
+                return Ok(Taken::Ours(lease.token));
+            }
+            if lease != *seen {
+                return Ok(if lease.run.is_some() { Taken::Held(lease) } else { Taken::Moved });
+            }
+            match self.transaction(&sql).await {
+                // The token and the run do not prove it: a rival that resumes the same run writes the same.
+                Ok(row) if row.holder.as_ref() == Some(&holder) => return Ok(Taken::Ours(row.token)),
+                // A rival was faster; the next round names it.
+                Ok(_) => {}
+                Err(error) if is_conflict(&error) || error.outcome_unknown() => {}
+                // The node may have lost the others between the commit and the question after it.
+                Err(error) if error.is_not_ready() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Taken::Held(self.lease().await?))
+    }
+
+    /// The lease after a transaction whose outcome is not known: whoever gives up then may leave a run open that nobody began.
+    async fn lease_again(&mut self) -> Result<LeaseRow, ClusterError> {
+        let since = Instant::now();
+        loop {
+            match self.lease().await {
+                Err(error) if since.elapsed() > QUORUM_WITHIN => {
+                    return Err(ClusterError::Unsupported(format!(
+                        "The cluster takes no statements since the run was to be written down, so it is unknown whether it was. \
+                         `schema status` shows it when the cluster is back, and `schema abort` ends it. {error}"
+                    )));
+                }
+                Err(error) if error.is_not_ready() || error.is_connect() || error.outcome_unknown() => {
+                    tokio::time::sleep(Duration::from_millis(250)).await;
+                }
+                lease => return lease,
+            }
+        }
+    }
+
+    /// The transaction that takes the lease. The lease and the run change together or not at all.
+    fn taking(&self, run: &str, new: Option<&NewRun>, seen: &LeaseRow, holder: &Holder) -> String {
+        let db = &self.database;
+        let (token, beat, next) = (seen.token, seen.beat, seen.token + 1);
+        let (run, who) = (quote_text(run), quote_text(&holder.to_string()));
+        let holder = quote_text(&serde_json::to_string(holder).unwrap_or_default());
+        let lease =
+            format!("l.token = {next}, l.beat = 0, l.run = {run}, l.holder = {holder}, l.taken = UTC_TIMESTAMP(6)");
+        let free = format!("l.name = 'cluster' AND l.token = {token} AND l.beat = {beat}");
+        let change = match new {
+            Some(new) => {
+                // An account that only locks may not write statements (docs/security.md).
+                let (column, plan) = match &new.plan {
+                    Value::Null => ("", String::new()),
+                    plan => ("plan, ", format!("{}, ", quote_text(&plan.to_string()))),
+                };
+                format!(
+                    "UPDATE {db}.lease l SET {lease} WHERE {free}; INSERT INTO {db}.run (id, kind, state, title, {column}holder, \
+                     token, started) SELECT {run}, {}, 'running', {}, {plan}{who}, token, UTC_TIMESTAMP(6) FROM {db}.lease \
+                     WHERE name = 'cluster' AND token = {next} AND holder = {holder}",
+                    word(new.kind),
+                    quote_text(&new.title),
+                )
+            }
+            None => format!(
+                "UPDATE {db}.lease l, {db}.run r SET {lease}, r.state = 'running', r.ended = NULL, r.holder = {who}, r.token = \
+                 {next} WHERE {free} AND r.id = {run} AND r.state IN ({})",
+                words(&RunState::OPEN)
+            ),
+        };
+        format!("START TRANSACTION; {change}; COMMIT; {}", LeaseRow::query(db))
+    }
+
+    /// Runs a transaction whose last statement reads the lease.
+    async fn transaction(&mut self, sql: &str) -> Result<LeaseRow, ClusterError> {
+        let database = self.database.clone();
+        let session = self.session().await?;
+        let login = Arc::clone(&session.login);
+        // A statement in TOI may hold the write up for long. A node that has stopped responding must not.
+        let answer = tokio::select! {
+            answer = session.query_all(sql) => answer,
+            () = login.frozen(GREETS_WITHIN) => {
+                self.try_another_node();
+                return Err(ClusterError::Interrupted { node: login.node.name.clone(), why: "it does not reply".to_owned() });
+            }
+        };
+        match answer {
+            Ok(sets) => {
+                let rows = sets.into_iter().next_back().unwrap_or_default();
+                LeaseRow::of(&rows, &database)
+            }
+            Err(error) => {
+                if session.is_usable() {
+                    // What follows an error is not run, so the transaction may still be open.
+                    session.execute("ROLLBACK", Some(Duration::from_secs(10))).await?;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// One write of the holder: moves the beat, and does `sql` in the same transaction. `sql` must itself do nothing
+    /// when the token is another, and may be repeated.
+    async fn fenced(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
+        let statement = format!(
+            "START TRANSACTION; UPDATE {db}.lease SET beat = beat + 1 WHERE name = 'cluster' AND token = {token}; {sql}; \
+             COMMIT; {}",
+            LeaseRow::query(&self.database),
+            db = self.database,
+        );
+        let mut last = None;
+        for attempt in 0..RETRIES {
+            match self.transaction(&statement).await {
+                Ok(row) if row.token == token => return Ok(()),
+                Ok(row) if row.token > token => return Err(WriteError::Lost(row)),
+                // This node has not yet applied the transaction by which we took the lease.
+                Ok(_) => tokio::time::sleep(LAGGING).await,
+                Err(error) if is_conflict(&error) => last = Some(error),
+                // The statements may be repeated.
+                Err(error) if attempt + 1 < RETRIES => {
+                    last = Some(error);
+                    self.try_another_node();
+                    tokio::time::sleep(LAGGING).await;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(last
+            .unwrap_or_else(|| ClusterError::Unsupported("The journal's node does not catch up.".to_owned()))
+            .into())
+    }
+
+    /// Moves the beat.
+    ///
+    /// # Errors
+    /// When the lease is another's, or no node takes the write.
+    pub async fn beat(&mut self, token: u64) -> Result<(), WriteError> {
+        self.fenced(token, "DO 0").await
+    }
+
+    /// Writes one row: the step that is about to be done, and the state that it finds.
+    ///
+    /// # Errors
+    /// As [`Journal::beat`].
+    pub async fn write(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> Result<(), WriteError> {
+        self.fenced(token, &self.entry(token, run, seq, step, body)).await
+    }
+
+    /// Replaces the plan of a run, and with it the state, if there is one.
+    ///
+    /// # Errors
+    /// As [`Journal::beat`].
+    pub(crate) async fn change_plan(
+        &mut self,
+        token: u64,
+        run: &str,
+        plan: &Value,
+        state: Option<&(u64, Value)>,
+    ) -> Result<(), WriteError> {
+        let entry = state.map(|(seq, body)| format!("{}; ", self.entry(token, run, *seq, "change_plan", body)));
+        let sql = format!(
+            "{}UPDATE {db}.run SET plan = {plan} WHERE id = {run} AND token = {token}",
+            entry.unwrap_or_default(),
+            db = self.database,
+            plan = quote_text(&plan.to_string()),
+            run = quote_text(run),
+        );
+        self.fenced(token, &sql).await
+    }
+
+    fn entry(&self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> String {
+        format!(
+            "INSERT IGNORE INTO {db}.journal (run, seq, token, at, step, body) SELECT {run}, {seq}, token, UTC_TIMESTAMP(6), \
+             {step}, {body} FROM {db}.lease WHERE name = 'cluster' AND token = {token}",
+            db = self.database,
+            run = quote_text(run),
+            step = quote_text(step),
+            body = quote_text(&body.to_string()),
+        )
+    }
+
+    /// Ends a run and gives the lease back.
+    ///
+    /// # Errors
+    /// As [`Journal::beat`].
+    pub async fn finish(&mut self, token: u64, run: &str, state: RunState, summary: &Value) -> Result<(), WriteError> {
+        let sql = format!(
+            "UPDATE {db}.run SET state = {state}, summary = {summary}, ended = UTC_TIMESTAMP(6) WHERE id = {run} AND token = {token}; \
+             UPDATE {db}.lease SET run = NULL, holder = NULL WHERE name = 'cluster' AND token = {token}",
+            db = self.database,
+            state = word(state),
+            summary = quote_text(&summary.to_string()),
+            run = quote_text(run),
+        );
+        self.fenced(token, &sql).await
+    }
+
+    /// The newest run that is not over, of that kind or of any that somebody has to finish: a calibration that was
+    /// killed has changed nothing.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub(crate) async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
+        let any =
+            if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
+        let runs = self.runs(1, &format!("AND state IN ({}) {any}", words(&RunState::OPEN)), kind).await?;
+        Ok(runs.into_iter().next())
+    }
+
+    /// The run of that id.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub async fn run(&mut self, id: &str) -> Result<Option<RunRow>, ClusterError> {
+        let runs = self.runs(1, &format!("AND id = {}", quote_text(id)), None).await?;
+        Ok(runs.into_iter().next())
+    }
+
+    /// The newest runs, newest first.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub async fn history(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
+        self.runs(limit, "", None).await
+    }
+
+    async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
+        let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", word(kind)));
+        let sql = format!(
+            "SELECT id, kind, state, title, plan, summary, holder, started, ended FROM {}.run WHERE 1 {filter} {kind} ORDER BY \
+             started DESC LIMIT {limit}",
+            self.database
+        );
+        let rows = self.read(&sql).await?;
+        let json = |text: Option<String>| text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or(Value::Null);
+        rows.iter()
+            .map(|row| {
+                Ok(RunRow {
+                    id: row.get("id")?,
+                    kind: row.get::<String>("kind")?.as_str().into(),
+                    state: row.get::<String>("state")?.as_str().into(),
+                    title: row.get("title")?,
+                    plan: json(row.get("plan")?),
+                    summary: json(row.get("summary")?),
+                    holder: row.get("holder")?,
+                    started: row.get("started")?,
+                    ended: row.get("ended")?,
+                })
+            })
+            .collect()
+    }
+
+    /// The last row of a run: its number, its step and its body.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<(u64, String, Value)>, ClusterError> {
+        let sql = format!(
+            "SELECT seq, step, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",
+            self.database,
+            quote_text(run)
+        );
+        let rows = match self.read(&sql).await {
+            // Somebody has dropped the table.
+            Err(error) if error.names_nothing() => return Ok(None),
+            read => read?,
+        };
+        let Some(row) = rows.first() else { return Ok(None) };
+        let body: String = row.get("body")?;
+        let body = serde_json::from_str(&body).unwrap_or(Value::Null);
+        Ok(Some((row.get("seq")?, row.get("step")?, body)))
+    }
+
+    /// Ends the session.
+    pub async fn close(mut self) {
+        if let Some(session) = self.session.take() {
+            session.close().await;
+        }
+    }
+}
+
+/// Certification let another transaction win, or the server broke off a wait for a lock.
+fn is_conflict(error: &ClusterError) -> bool {
+    matches!(error.code(), Some(server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK))
+}
+
+/// The statements that make the journal's tables. Whoever finds the lease's row finds all of them.
+fn schema(database: &str) -> [String; 5] {
+    [
+        format!("CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.run (id varchar(40) NOT NULL, kind varchar(16) NOT NULL, state varchar(16) NOT \
+             NULL, title text NOT NULL, plan longtext NOT NULL DEFAULT '', summary longtext, holder text NOT NULL, token bigint unsigned \
+             NOT NULL, started datetime(6) NOT NULL, ended datetime(6), PRIMARY KEY (id)) ENGINE=InnoDB"
+        ),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.journal (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, token bigint \
+             unsigned NOT NULL, at datetime(6) NOT NULL, step varchar(64) NOT NULL, body longtext NOT NULL, PRIMARY KEY (run, \
+             seq)) ENGINE=InnoDB"
+        ),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.lease (name varchar(32) NOT NULL, token bigint unsigned NOT NULL, beat bigint \
+             unsigned NOT NULL, run varchar(40), holder text, taken datetime(6), PRIMARY KEY (name)) ENGINE=InnoDB"
+        ),
+        // A row that was lost must not bring back tokens that were given out.
+        format!(
+            "INSERT IGNORE INTO {database}.lease (name, token, beat) SELECT 'cluster', COALESCE(MAX(token), 0), 0 FROM {database}.run"
+        ),
+    ]
+}

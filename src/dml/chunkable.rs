@@ -1,0 +1,253 @@
+//! The list of row changes that leave the same rows in parts as they do whole. What is not on it is never divided.
+//!
+//! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys. So:
+//! - the statement changes one table, and has no LIMIT, ORDER BY, GROUP BY, DISTINCT, aggregate or derived table: each of these looks
+//!   at several rows at once ([`insert`], [`update`], [`delete`]);
+//! - every word of it is understood, and every function is a built-in one that looks at its arguments only ([`listed`]);
+//! - it does not read the table that it changes ([`super::Change::reads_its_own`]);
+//! - nothing moves a row from one part into another: neither the statement, nor ON UPDATE ([`super::parts`]), nor a trigger
+//!   ([`assigned_by_trigger`]);
+//! - where the first of two equal rows wins, the server reads the whole in the order of the key too ([`Divisible::in_order`]).
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
+
+use super::SessionUse;
+use super::parser::{Name, factors, name, targets};
+use crate::sql::{Dialect, Function, Lexer, TokenKind, tokens};
+
+/// How a statement may be divided.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Divisible {
+    /// The table whose keys divide it.
+    pub by: Name,
+    /// What its columns are written with, where there are other tables beside it.
+    pub shown: Option<String>,
+    /// The columns that it sets: keys among them would move rows from one part to another.
+    pub sets: Vec<String>,
+    /// IGNORE or REPLACE: which of two rows with one key stays depends on the order in which they are read.
+    pub in_order: bool,
+}
+
+/// Why a statement cannot be divided, as a part of a sentence.
+pub(crate) type WhyNotDivisible = &'static str;
+
+const ENDS: WhyNotDivisible = "it has LIMIT, ORDER BY or RETURNING";
+const GROUPS: WhyNotDivisible = "its query gives rows that stand for several others, or an order";
+const HOLDS_QUERY: WhyNotDivisible = "a query stands among its tables. Write `SET a = (SELECT ..) WHERE EXISTS (..)`, or put the rows of that query \
+                            into a table first";
+const LISTS: WhyNotDivisible = "it lists its rows";
+const OF_WHICH: WhyNotDivisible = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
+                         name different aliases";
+const SEVERAL: WhyNotDivisible = "it changes several tables";
+
+/// A table in a list of tables.
+#[derive(Clone)]
+struct JoinedTable {
+    name: Name,
+    /// What its columns are written with, where there are others beside it.
+    shown: Option<String>,
+}
+
+impl JoinedTable {
+    fn divides(self, sets: Vec<String>) -> Divisible {
+        Divisible { by: self.name, shown: self.shown, sets, in_order: false }
+    }
+}
+
+/// Sees that a statement of a divisible shape holds nothing that is outside the list. `sql` is the text as it was written.
+pub(crate) fn listed(
+    divisible: Divisible,
+    statement: &ast::Statement,
+    sql: &str,
+    dialect: Dialect,
+) -> Result<Divisible, WhyNotDivisible> {
+    /// The parser takes these for names of columns.
+    const MISREAD: &[&str] = &["DISTINCTROW", "ROWNUM", "UNIQUE"];
+    if Lexer::new(sql, dialect).any(|token| token.kind == TokenKind::CommentMark) {
+        return Err("it has an executable comment");
+    }
+    let tokens = tokens(sql, dialect);
+    if tokens.iter().any(|token| token.is_any(sql, MISREAD)) {
+        return Err("it has UNIQUE, DISTINCTROW or ROWNUM");
+    }
+    if tokens.iter().any(|token| token.is_word(sql, "WITH")) {
+        return Err(HOLDS_QUERY);
+    }
+    if !SessionUse::of(sql, dialect).sets.is_empty() {
+        return Err("it sets a variable");
+    }
+    let inserts = matches!(statement, ast::Statement::Insert(_));
+    let outside = ast::visit_expressions(statement, |expr| match expr {
+        Expr::Function(function) if !looks_at_its_row(function, inserts) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    if outside.is_break() {
+        return Err("it calls a function that is not built in, or whose value depends on the rows before");
+    }
+    let in_order = tokens.iter().take(3).any(|token| token.is_any(sql, &["IGNORE", "REPLACE"]));
+    Ok(Divisible { in_order, ..divisible })
+}
+
+/// Whether a function gives a row the same in a part as in the whole, or what differs by nature.
+fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
+    let [part] = function.name.0.as_slice() else { return false };
+    let Some(name) = part.as_ident().filter(|name| name.quote_style.is_none()) else { return false };
+    match name.value.to_ascii_lowercase().as_str() {
+        // RAND(5) begins anew in each statement.
+        "rand" => function.args.to_string() == "()",
+        "last_insert_id" => function.args.to_string() == "()" && !inserts,
+        "found_rows" | "lastval" | "setval" => false,
+        "default" | "row" => true,
+        // An aggregate of the statement's own query was seen before; this one stands in a subquery.
+        name => [Function::OneValue, Function::Volatile, Function::Aggregate].iter().any(|kind| kind.has(name)),
+    }
+}
+
+/// Whether the body of a BEFORE UPDATE trigger may give this column another value.
+pub(crate) fn assigned_by_trigger(body: &str, dialect: Dialect, column: &str) -> bool {
+    let tokens = tokens(body, dialect);
+    // It may be an OUT parameter.
+    let calls = tokens.iter().any(|token| token.is_word(body, "CALL"));
+    tokens.windows(5).any(|five| {
+        let [before, row, dot, name, after] = five else { return false };
+        let is_it = row.unquoted(body, dialect).eq_ignore_ascii_case("NEW")
+            && dot.is_punct(b'.')
+            && name.unquoted(body, dialect).eq_ignore_ascii_case(column);
+        let begins = before.is_word(body, "SET") || before.is_punct(b',');
+        is_it && (calls || before.is_word(body, "INTO") || after.is_punct(b':') || begins && after.is_punct(b'='))
+    })
+}
+
+/// How to divide an INSERT or a REPLACE. `each`: nothing in it gathers rows.
+pub(crate) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDivisible> {
+    let Some(source) = insert.source.as_deref().filter(|source| !matches!(*source.body, SetExpr::Values(_))) else {
+        return Err(LISTS);
+    };
+    if insert.returning.is_some() || insert.on.is_some() {
+        return Err("it has RETURNING or ON DUPLICATE KEY UPDATE");
+    }
+    first_table(source).filter(|_| each).map(|by| by.divides(Vec::new())).ok_or(GROUPS)
+}
+
+/// How to divide an UPDATE, and the tables that change.
+pub(crate) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
+    let list = std::slice::from_ref(&update.table);
+    let tables = joined_tables(list);
+    let sets: Vec<Name> = update.assignments.iter().flat_map(targets).map(name).collect();
+    let set = match tables.as_slice() {
+        [only] => Some(only.clone()),
+        _ => sets.first().and_then(|(of, _)| one_of(&tables, of.as_deref()?)),
+    };
+    let set = set.filter(|set| set.shown.is_none() || sets.iter().all(|(of, _)| *of == set.shown));
+    let changed = changed(set.as_ref(), &tables);
+    let ends = update.limit.is_some() || !update.order_by.is_empty() || update.returning.is_some();
+    let divisible = match set {
+        _ if !holds_no_query(list) || update.from.is_some() => Err(HOLDS_QUERY),
+        _ if ends => Err(ENDS),
+        None => Err(OF_WHICH),
+        Some(set) => Ok(set.divides(sets.into_iter().map(|(_, column)| column).collect())),
+    };
+    (changed, divisible)
+}
+
+/// How to divide a DELETE, and the tables that lose rows.
+pub(crate) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
+    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
+    let tables = joined_tables(from);
+    let one = match (delete.tables.as_slice(), tables.as_slice()) {
+        ([], [only]) => Some(only.clone()),
+        ([named], _) => one_of(&tables, &name(named).1),
+        _ => None,
+    };
+    let changed = changed(one.as_ref(), &tables);
+    let ends = delete.limit.is_some() || !delete.order_by.is_empty() || delete.returning.is_some();
+    let divisible = match one {
+        _ if !holds_no_query(from) => Err(HOLDS_QUERY),
+        _ if ends => Err(ENDS),
+        Some(one) if delete.using.is_none() => Ok(one.divides(Vec::new())),
+        _ => Err(SEVERAL),
+    };
+    (changed, divisible)
+}
+
+/// The tables of a list, without queries that stand among them.
+fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
+    let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
+    let all = list.iter().flat_map(factors);
+    all.filter_map(|factor| match factor {
+        TableFactor::Table { name: table, alias, .. } => {
+            let name = name(table);
+            let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
+            Some(JoinedTable { name, shown: (!alone).then_some(shown) })
+        }
+        _ => None,
+    })
+    .collect()
+}
+
+/// The one whose columns are written with that name; `None` where there are several.
+fn one_of(tables: &[JoinedTable], shown: &str) -> Option<JoinedTable> {
+    let mut found = tables.iter().filter(|table| table.shown.as_deref().unwrap_or(&table.name.1) == shown);
+    found.next().filter(|_| found.next().is_none()).cloned()
+}
+
+/// Those that change: one, or any of them.
+fn changed(one: Option<&JoinedTable>, all: &[JoinedTable]) -> Vec<Name> {
+    one.map_or_else(|| all.iter().map(|table| table.name.clone()).collect(), |one| vec![one.name.clone()])
+}
+
+/// Whether no query stands among the tables: it would run again for each part.
+fn holds_no_query(list: &[TableWithJoins]) -> bool {
+    list.iter().flat_map(factors).all(|factor| matches!(factor, TableFactor::Table { .. }))
+}
+
+/// The first table of a query that gives rows for each of its rows, or none.
+fn first_table(query: &Query) -> Option<JoinedTable> {
+    let SetExpr::Select(select) = &*query.body else { return None };
+    let grouped = match &select.group_by {
+        ast::GroupByExpr::Expressions(by, _) => !by.is_empty(),
+        ast::GroupByExpr::All(_) => true,
+    };
+    let plain = query.with.is_none()
+        && query.order_by.is_none()
+        && query.limit_clause.is_none()
+        && query.fetch.is_none()
+        && query.locks.is_empty()
+        && select.distinct.is_none()
+        && select.having.is_none()
+        && !grouped
+        && holds_no_query(&select.from);
+    // Joins of other kinds give rows in which the first table has none.
+    let keeps = |join: &ast::Join| {
+        use ast::JoinOperator as J;
+        matches!(
+            join.join_operator,
+            J::Join(_) | J::Inner(_) | J::Left(_) | J::LeftOuter(_) | J::CrossJoin(_) | J::StraightJoin(_)
+        )
+    };
+    let plain = plain && select.from.iter().flat_map(|table| &table.joins).all(keeps);
+    let tables = joined_tables(&select.from);
+    let first = tables.first().filter(|_| plain)?;
+    one_of(&tables, first.shown.as_deref().unwrap_or(&first.name.1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn a_trigger_that_moves_a_row_is_seen() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        for (body, expected) in [
+            ("SET NEW.id = OLD.id + 1000", true),
+            ("BEGIN SET NEW.n = 1, new.`ID` := 2; END", true),
+            ("BEGIN CALL renumber(NEW.id); END", true),
+            ("BEGIN IF NEW.id = 1 THEN SET NEW.n = NEW.id; END IF; END", false),
+        ] {
+            assert_eq!(assigned_by_trigger(body, dialect, "id"), expected, "{body}");
+        }
+    }
+}

@@ -1,0 +1,311 @@
+//! A statement on one range of keys at a time.
+
+use serde::{Deserialize, Serialize};
+
+use super::clauses::condition_place;
+use super::{Change, UpdateShape, Verb};
+use crate::ddl::ast::KeyType as Kind;
+use crate::ddl::model::{BaseType, ColumnType, Table};
+use crate::sql::{Dialect, TableName, quote_name};
+
+/// How the values of a key's column are written into SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum KeyKind {
+    /// As digits.
+    Number,
+    /// By their bytes, in the column's character set.
+    Bytes,
+    /// In quotes, as the server prints them.
+    Quoted,
+    /// As a DOUBLE: the six digits that the server prints of a FLOAT are another number.
+    Float,
+    /// By their place among so many members of an ENUM, which is how they are sorted.
+    Member(usize),
+}
+
+impl KeyKind {
+    /// `name < bound`, with any of the four signs. The server reads a range of the index for a list of members only.
+    fn compare(self, name: &str, sign: &str, bound: &str) -> String {
+        let (Self::Member(count), Ok(bound)) = (self, bound.parse::<usize>()) else {
+            return format!("{name} {sign} {bound}");
+        };
+        let holds = |place: &usize| match place.cmp(&bound) {
+            std::cmp::Ordering::Less => sign.starts_with('<'),
+            std::cmp::Ordering::Equal => sign.ends_with('='),
+            std::cmp::Ordering::Greater => sign.starts_with('>'),
+        };
+        // 0 is the empty value that a lenient mode stores for a wrong one.
+        let places: Vec<String> = (0..=count).filter(holds).map(|place| place.to_string()).collect();
+        if places.is_empty() { "FALSE".to_owned() } else { format!("{name} IN ({})", places.join(", ")) }
+    }
+}
+
+/// A column of the primary key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyColumn {
+    /// Its name.
+    pub name: String,
+    /// How its values are written.
+    pub kind: KeyKind,
+}
+
+/// How a statement is run in parts along a primary key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Parts {
+    /// The table whose key it is.
+    pub table: TableName,
+    /// What its columns are written with in the statement, where there are other tables beside it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shown: Option<String>,
+    /// The primary key.
+    pub key: Vec<KeyColumn>,
+    /// The bytes of the statement's condition, without WHERE. Empty: there is none, and it would stand there.
+    pub condition: (usize, usize),
+    /// The server stamps the rows with its clock (ON UPDATE, system versioning), so each part has its own time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stamps: bool,
+    /// The rows depend on the order in which the statement reads them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_order: bool,
+}
+
+/// How `change`, which was read from `sql`, can be run in parts, or why it cannot. `table` is the one that divides it.
+///
+/// # Errors
+/// The reason, as a part of a sentence.
+pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Parts, String> {
+    let divisible = change.divisible.as_ref().map_err(ToString::to_string)?;
+    let Some(primary) = table.keys.iter().find(|key| key.kind == Kind::Primary) else {
+        return Err(format!("`{}` has no primary key", table.name));
+    };
+    let mut key = Vec::new();
+    let mut counted = false;
+    for part in &primary.parts {
+        let Some(column) = table.column_by_id(part.column) else {
+            return Err("its primary key is not known".to_owned());
+        };
+        let is_set = divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(&column.name));
+        let moves = change.verb == Verb::Update && column.on_update_now;
+        let kind = match kind(&column.data_type) {
+            Some(kind) if !is_set && !moves => kind,
+            // The numbers before it are enough, as a rule each has one row.
+            _ if counted => break,
+            Some(_) => return Err(format!("it changes `{}` of the primary key of `{}`", column.name, table.name)),
+            None => {
+                return Err(format!("column `{}` of the primary key has the type {}", column.name, column.data_type));
+            }
+        };
+        counted |= column.auto_increment;
+        key.push(KeyColumn { name: column.name.clone(), kind });
+    }
+    let is_own_parent = table.foreign_keys.iter().any(|key| key.cascades() && key.parent_table == table.name);
+    if change.verb == Verb::Delete && is_own_parent {
+        return Err(format!("a foreign key of `{}` changes other rows of the same table", table.name));
+    }
+    let is_stamped = |shape: UpdateShape| {
+        let is_kept =
+            |name: &str| divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(name)) && !shape.sets.contains(name);
+        table.columns.iter().any(|column| column.on_update_now && !is_kept(&column.name.to_lowercase()))
+    };
+    let on_update = UpdateShape::of(change, sql, dialect).is_some_and(is_stamped);
+    Ok(Parts {
+        table: name,
+        shown: divisible.shown.clone(),
+        key,
+        condition: condition_place(sql, dialect),
+        stamps: on_update || table.versioning.is_some(),
+        in_order: divisible.in_order,
+    })
+}
+
+fn kind(data_type: &ColumnType) -> Option<KeyKind> {
+    use BaseType as T;
+    Some(match data_type.base {
+        T::Float | T::Double if data_type.decimals.is_none() => KeyKind::Float,
+        T::Enum => KeyKind::Member(data_type.members.len()),
+        // A DECIMAL is compared with a text as a floating-point number.
+        T::TinyInt | T::SmallInt | T::MediumInt | T::Int | T::BigInt | T::Year | T::Decimal => KeyKind::Number,
+        T::Char | T::VarChar | T::Binary | T::VarBinary => KeyKind::Bytes,
+        T::Date | T::DateTime | T::Time | T::Uuid | T::Inet4 | T::Inet6 => KeyKind::Quoted,
+        // When clocks are put back, an hour of a TIMESTAMP has the same text as the one before it.
+        _ => return None,
+    })
+}
+
+/// The statement with one more condition, at the place of the others.
+fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
+    if from == to {
+        // A comment may stand at the end of the line.
+        return format!("{}\n WHERE {condition}{}", &sql[..from], &sql[to..]);
+    }
+    format!("{} ({}\n) AND {condition}{}", &sql[..from], &sql[from..to], &sql[to..])
+}
+
+impl Parts {
+    /// The statement on the rows whose key is over `after` and not over `last`; each is a list of SQL literals in the key's order.
+    pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
+        narrowed(sql, self.condition, &self.range(self.shown.as_deref(), after, last))
+    }
+
+    /// The statement on the rows with these keys.
+    pub(crate) fn statement_on(&self, sql: &str, keys: &[Vec<String>]) -> String {
+        narrowed(sql, self.condition, &self.one_of(self.shown.as_deref(), keys))
+    }
+
+    /// The condition for these keys. `shown` stands before the names of columns.
+    pub(crate) fn one_of(&self, shown: Option<&str>, keys: &[Vec<String>]) -> String {
+        let names = self.names(shown);
+        let one = |key: &Vec<String>| {
+            names.iter().zip(key).map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(" AND ")
+        };
+        format!("({})", keys.iter().map(one).collect::<Vec<_>>().join(" OR "))
+    }
+
+    fn names(&self, shown: Option<&str>) -> Vec<String> {
+        let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
+        self.key.iter().map(|column| format!("{shown}{}", quote_name(&column.name))).collect()
+    }
+
+    /// The condition for keys over `after` and not over `last`. `shown` stands before the names of columns.
+    pub fn range(&self, shown: Option<&str>, after: Option<&[String]>, last: &[String]) -> String {
+        let mut range = vec![self.compare(shown, "<", last, true)];
+        range.extend(after.map(|after| self.compare(shown, ">", after, false)));
+        range.join(" AND ")
+    }
+
+    /// `(a > 1) OR (a = 1 AND b > 2)`, written so that the server reads a range of the index.
+    fn compare(&self, shown: Option<&str>, sign: &str, bound: &[String], or_equal: bool) -> String {
+        let names = self.names(shown);
+        let deepest = names.len().saturating_sub(1);
+        let ways: Vec<String> = (0..names.len())
+            .map(|depth| {
+                let mut all: Vec<String> = (0..depth).map(|at| format!("{} = {}", names[at], bound[at])).collect();
+                let equal = if or_equal && depth == deepest { "=" } else { "" };
+                all.push(self.key[depth].kind.compare(&names[depth], &format!("{sign}{equal}"), &bound[depth]));
+                format!("({})", all.join(" AND "))
+            })
+            .collect();
+        match ways.as_slice() {
+            [only] => only.clone(),
+            _ => format!(
+                "({} AND ({}))",
+                self.key[0].kind.compare(&names[0], &format!("{sign}="), &bound[0]),
+                ways.join(" OR ")
+            ),
+        }
+    }
+
+    /// What a query selects so that each value of the key comes back as an SQL literal.
+    pub(crate) fn literals(&self) -> String {
+        self.literals_of("")
+    }
+
+    /// The same in a trigger, of the row that is written.
+    pub(crate) fn literals_of_new(&self) -> String {
+        self.literals_of("NEW.")
+    }
+
+    fn literals_of(&self, row: &str) -> String {
+        let literal = |(column, name): (&KeyColumn, String)| match column.kind {
+            KeyKind::Number => format!("CAST({name} AS CHAR)"),
+            KeyKind::Float => format!("CAST(CAST({name} AS DOUBLE) AS CHAR)"),
+            KeyKind::Member(_) => format!("CAST({name} + 0 AS CHAR)"),
+            KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
+            KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
+        };
+        self.key
+            .iter()
+            .zip(self.names(None).into_iter().map(|name| format!("{row}{name}")))
+            .map(literal)
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    /// The key's columns, for ORDER BY.
+    pub fn order(&self, direction: &str) -> String {
+        self.key.iter().map(|column| format!("{} {direction}", quote_name(&column.name))).collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::model::{Catalog, Settings};
+    use crate::dml::change;
+    use crate::sql::ServerVersion;
+
+    fn of(table: &str, sql: &str) -> Option<Parts> {
+        let version = ServerVersion::new(10, 11, 19);
+        let catalog = Catalog::from_dump(table, Settings::of(version));
+        let dialect = Dialect::new(version);
+        let found = catalog.table(Some("d"), "t");
+        parts(&change(sql, dialect)?, sql, dialect, TableName::new("d", "t"), found.table()?).ok()
+    }
+
+    #[test]
+    fn a_range_is_added_to_the_condition() {
+        let one = "CREATE TABLE d.t (id INT PRIMARY KEY, n INT);";
+        let two = "CREATE TABLE d.t (a INT, b VARCHAR(9), n INT, PRIMARY KEY (a, b));";
+        let bound = |values: &[&str]| values.iter().map(|value| (*value).to_owned()).collect::<Vec<_>>();
+        for (table, sql, after, last, expected) in [
+            (
+                one,
+                "UPDATE t SET n = 1",
+                &["5"][..],
+                &["9"][..],
+                "UPDATE t SET n = 1\n WHERE (`id` <= 9) AND (`id` > 5)",
+            ),
+            (
+                one,
+                "UPDATE t SET n = 1 WHERE n = 0;",
+                &["5"],
+                &["9"],
+                "UPDATE t SET n = 1 WHERE ( n = 0\n) AND (`id` <= 9) AND (`id` > 5);",
+            ),
+            (
+                one,
+                "DELETE FROM t WHERE n = 1 OR n = (SELECT 2 WHERE 1) -- x",
+                &["5"],
+                &["9"],
+                "DELETE FROM t WHERE ( n = 1 OR n = (SELECT 2 WHERE 1)\n) AND (`id` <= 9) AND (`id` > 5) -- x",
+            ),
+            (
+                one,
+                "UPDATE t x JOIN u ON u.id = x.id SET x.n = 1",
+                &["5"],
+                &["9"],
+                "UPDATE t x JOIN u ON u.id = x.id SET x.n = 1\n WHERE (`x`.`id` <= 9) AND (`x`.`id` > 5)",
+            ),
+            (
+                two,
+                "UPDATE t SET n = 1",
+                &["5", "'a'"],
+                &["9", "'z'"],
+                "UPDATE t SET n = 1\n WHERE (`a` <= 9 AND ((`a` < 9) OR (`a` = 9 AND `b` <= 'z'))) AND (`a` >= 5 AND ((`a` > 5) \
+                 OR (`a` = 5 AND `b` > 'a')))",
+            ),
+        ] {
+            let parts = of(table, sql).unwrap();
+            assert_eq!(parts.statement(sql, Some(&bound(after)), &bound(last)), expected);
+        }
+    }
+
+    #[test]
+    fn a_key_that_changes_divides_nothing() {
+        let table = "CREATE TABLE d.t (id INT PRIMARY KEY, n INT);";
+        assert!(of(table, "UPDATE t SET id = id + 1").is_none());
+        assert!(of("CREATE TABLE d.t (id INT);", "UPDATE t SET n = 1").is_none());
+    }
+
+    #[test]
+    fn an_hour_that_comes_twice_bounds_nothing() {
+        let keys = |table: &str| {
+            of(table, "UPDATE t SET n = 1")
+                .map(|parts| parts.key.into_iter().map(|column| column.name).collect::<Vec<_>>())
+        };
+        assert!(keys("CREATE TABLE d.t (a INT, at TIMESTAMP, n INT, PRIMARY KEY (a, at));").is_none());
+        let numbered = "CREATE TABLE d.t (a INT AUTO_INCREMENT, at TIMESTAMP, n INT, PRIMARY KEY (a, at));";
+        assert_eq!(keys(numbered), Some(vec!["a".to_owned()]));
+    }
+}

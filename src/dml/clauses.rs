@@ -1,0 +1,221 @@
+//! The clauses of INSERT, REPLACE, UPDATE and DELETE, for `lint` and `plan` alike.
+//!
+//! They are read from tokens. That is quick, takes every text, and keeps the places at which a chunk's range is put in.
+
+use super::Verb;
+use crate::ddl::ast::{Ident, ObjectName};
+use crate::sql::{
+    Cursor, Dialect, Function, Lexer, Token, TokenKind, closing, comma_separated, find_outside, find_word, text_of,
+    tokens, up_to, word_separated,
+};
+
+/// Words between the verb and the table.
+const MODIFIERS: &[&str] = &["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY", "QUICK", "IGNORE", "INTO", "FROM"];
+/// Words that end a condition.
+const AFTER_CONDITION: &[&str] = &["GROUP", "ORDER", "HAVING", "LIMIT", "UNION", "EXCEPT", "INTERSECT"];
+
+/// The head of a statement that changes rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Head {
+    /// What it does.
+    pub verb: Verb,
+    /// The first table that it names.
+    pub table: ObjectName,
+    /// The word or sign after the table.
+    pub next: Option<Token>,
+}
+
+impl Head {
+    /// Reads no further than the head, because a dump inserts a megabyte at a time.
+    pub(crate) fn read(sql: &str, dialect: Dialect) -> Option<Self> {
+        let mut tokens = Lexer::new(sql, dialect).significant();
+        let verb = Verb::of_word(tokens.next()?.text(sql))?;
+        let mut rest = tokens.skip_while(|token| token.is_any(sql, MODIFIERS));
+        let mut name = ident(rest.next()?, sql, dialect)?;
+        let (mut database, mut next) = (None, rest.next());
+        if next.is_some_and(|token| token.is_punct(b'.')) {
+            database = Some(std::mem::replace(&mut name, ident(rest.next()?, sql, dialect)?));
+            next = rest.next();
+        }
+        // `DELETE a FROM users AS a ..`
+        if verb == Verb::Delete && next.is_some_and(|next| next.is_word(sql, "FROM")) {
+            let mut names =
+                rest.filter(|token| !token.is_word(sql, "AS")).map_while(|token| ident(token, sql, dialect));
+            if let Some((table, _)) = names.next().zip(names.next()).filter(|(_, alias)| alias.value == name.value) {
+                (database, name) = (None, table);
+            }
+        }
+        Some(Self { verb, table: ObjectName { database, name }, next })
+    }
+
+    /// Whether an INSERT writes out its rows, instead of taking them from a query.
+    pub(crate) fn lists_rows(&self, sql: &str, dialect: Dialect) -> bool {
+        // VALUES may be a megabyte.
+        let first_row = self.next.is_some_and(|next| next.is_any(sql, &["VALUES", "SET"]));
+        let mut before_values = Lexer::new(sql, dialect).take_while(|token| !token.is_word(sql, "VALUES"));
+        first_row || !before_values.any(|token| token.is_word(sql, "SELECT"))
+    }
+}
+
+/// The name that a token is, without its quotes.
+pub(crate) fn ident(token: Token, sql: &str, dialect: Dialect) -> Option<Ident> {
+    token.is_name().then(|| Ident { value: token.unquoted(sql, dialect).into_owned(), span: token.span })
+}
+
+/// The clauses of a row change. One that is not written is empty.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clauses<'t> {
+    pub(crate) text: &'t str,
+    pub(crate) dialect: Dialect,
+    /// The tables whose rows it goes through: those of its query, for an INSERT.
+    pub(crate) tables: &'t [Token],
+    /// What follows SET in an UPDATE.
+    pub(crate) assignments: &'t [Token],
+    /// What the query of an INSERT selects.
+    selected: &'t [Token],
+    /// From WHERE, or from what follows it, to the end: `WHERE .. ORDER BY .. LIMIT ..`.
+    filter: &'t [Token],
+    /// The whole statement without ON DUPLICATE KEY UPDATE and RETURNING.
+    all: &'t [Token],
+}
+
+impl<'t> Clauses<'t> {
+    /// `None` for an INSERT without a query, and for an UPDATE without SET. CREATE TABLE .. SELECT is read as an INSERT.
+    pub(crate) fn read(verb: Verb, text: &'t str, dialect: Dialect, all: &'t [Token]) -> Option<Self> {
+        let cursor = Cursor::new(text, dialect, all);
+        let ends = [cursor.find_phrase(&["ON", "DUPLICATE"]), cursor.find(&["RETURNING"]), cursor.find_punct(b';')];
+        let all = &all[..ends.into_iter().flatten().min().unwrap_or(all.len())];
+        let at_word = |tokens: &'t [Token], words: &[&str]| tokens.split_at(find_word(tokens, text, words));
+        let at_filter = |tokens| at_word(tokens, &[&["WHERE"], AFTER_CONDITION].concat());
+        let (mut assignments, mut selected) = Default::default();
+        let (tables, filter) = match verb {
+            Verb::Insert | Verb::Replace => {
+                let from;
+                (selected, from) = at_word(after_select(all, text)?, &["FROM"]);
+                at_filter(from.get(1..).unwrap_or_default())
+            }
+            Verb::Update => {
+                let modifiers = all.iter().skip(1).take_while(|token| token.is_any(text, &["LOW_PRIORITY", "IGNORE"]));
+                let (tables, set) = at_word(all.get(1 + modifiers.count()..)?, &["SET"]);
+                let filter;
+                (assignments, filter) = at_filter(set.get(1..)?);
+                (tables, filter)
+            }
+            Verb::Delete => at_filter(all.get(1..)?),
+        };
+        Some(Self { text, dialect, tables, assignments, selected, filter, all })
+    }
+
+    /// What follows WHERE.
+    pub(crate) fn condition(&self) -> &'t [Token] {
+        up_to(self.filter, self.text, AFTER_CONDITION).get(1..).unwrap_or_default()
+    }
+
+    /// Whether a LIMIT bounds its rows. One in a subquery does only where the statement's own are joined with it.
+    pub(crate) fn is_limited(&self) -> bool {
+        let is_limit = |token: Token| token.is_word(self.text, "LIMIT");
+        [self.all, self.filter].iter().any(|tokens| find_outside(tokens, is_limit).is_some())
+            || self.tables.iter().copied().any(is_limit)
+    }
+
+    /// Whether its query makes one row of all: it calls an aggregate, outside of subqueries and windows, and has no groups.
+    pub(crate) fn gathers_one_row(&self) -> bool {
+        let mut cursor = Cursor::new(self.text, self.dialect, self.selected);
+        while let Some(token) = cursor.peek(0) {
+            if token.is_punct(b'(') && cursor.is_any_at(1, &["SELECT", "WITH"]) {
+                cursor.parens();
+                continue;
+            }
+            cursor.bump();
+            let is_aggregate = token.kind == TokenKind::Word && Function::Aggregate.has(token.text(self.text));
+            if is_aggregate && cursor.parens().is_some() && !cursor.is("OVER") {
+                return find_word(self.filter, self.text, &["GROUP"]) == self.filter.len();
+            }
+        }
+        false
+    }
+
+    /// The tables whose rows it goes through.
+    pub(crate) fn table_names(&self) -> Vec<ObjectName> {
+        tables_in(self.tables, self.text, self.dialect)
+    }
+
+    /// The columns, in lower case, to which an UPDATE gives values.
+    pub(crate) fn assigned(&self) -> Option<Vec<String>> {
+        let name = |part: &[Token]| {
+            let equal = part.iter().position(|token| token.is_punct(b'='))?;
+            Some(ident(*part[..equal].last()?, self.text, self.dialect)?.value.to_lowercase())
+        };
+        comma_separated(self.assignments).map(name).collect()
+    }
+
+    /// The columns and their values, where an UPDATE gives each column one that is written out.
+    pub(crate) fn literals(&self) -> Option<Vec<(Ident, String)>> {
+        comma_separated(self.assignments).map(|part| self.literal(part)).collect()
+    }
+
+    /// `a = 1` or `t.a = 'x'`.
+    pub(crate) fn literal(&self, part: &[Token]) -> Option<(Ident, String)> {
+        let (before, [name, equal, value]) = part.split_last_chunk()?;
+        let plain = equal.is_punct(b'=') && before.last().is_none_or(|token| token.is_punct(b'.'));
+        let written = matches!(value.kind, TokenKind::String | TokenKind::Number);
+        let value = || value.unquoted(self.text, self.dialect).into_owned();
+        Some((ident(*name, self.text, self.dialect).filter(|_| plain && written)?, value()))
+    }
+}
+
+/// What follows the first SELECT of `INSERT .. SELECT`, which may stand in parentheses.
+fn after_select<'t>(all: &'t [Token], text: &str) -> Option<&'t [Token]> {
+    all.get(find_word(all, text, &["SELECT"]) + 1..).or_else(|| {
+        let select = all.iter().position(|token| token.is_word(text, "SELECT"))?;
+        let open = all.get(select.checked_sub(1)?..)?;
+        open.get(2..closing(open))
+    })
+}
+
+/// The tables of a list such as `a, b AS c JOIN d ON ..`.
+pub(crate) fn tables_in(tokens: &[Token], text: &str, dialect: Dialect) -> Vec<ObjectName> {
+    const BETWEEN_TABLES: &[&str] = &["JOIN", "STRAIGHT_JOIN", "FROM", "USING"];
+    let table = |part: &[Token]| {
+        let mut names = part.iter().skip_while(|token| token.is_any(text, MODIFIERS));
+        let name = ident(*names.next()?, text, dialect)?;
+        Some(match names.next().zip(names.next()).filter(|(dot, _)| dot.is_punct(b'.')) {
+            Some((_, table)) => ObjectName { database: Some(name), name: ident(*table, text, dialect)? },
+            None => ObjectName { database: None, name },
+        })
+    };
+    comma_separated(tokens).flat_map(|part| word_separated(part, text, BETWEEN_TABLES)).filter_map(table).collect()
+}
+
+/// A query that gives a row for each row that the statement writes, or more.
+pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let verb = Verb::of_word(tokens.first()?.text(sql))?;
+    let Clauses { all, tables, filter, .. } = Clauses::read(verb, sql, dialect, &tokens)?;
+    if verb.inserts() {
+        let query = all.iter().position(|token| token.is_any(sql, &["SELECT", "WITH"]))?;
+        let opening = all[..query].iter().rev().take_while(|token| token.is_punct(b'(')).count();
+        return text_of(sql, &all[query - opening..]).map(ToOwned::to_owned);
+    }
+    let from = if verb == Verb::Delete { find_word(tables, sql, &["FROM"]) + 1 } else { 0 };
+    Some(format!("SELECT 1 FROM {} {}", text_of(sql, tables.get(from..)?)?, text_of(sql, filter).unwrap_or_default()))
+}
+
+/// The condition of the outermost WHERE, or the place where one would stand.
+pub(crate) fn condition_place(sql: &str, dialect: Dialect) -> (usize, usize) {
+    let tokens = tokens(sql, dialect);
+    // A `;` stands at the end where the delimiter is another one.
+    let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
+    let end = last.map_or(sql.len(), |token| token.span.end as usize);
+    match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {
+        Some(at) => (tokens[at].span.end as usize, end),
+        None => (end, end),
+    }
+}
+
+/// What stands before the statement's own LIMIT; `None` where it has none.
+pub(crate) fn without_limit(sql: &str, dialect: Dialect) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let at = find_outside(&tokens, |token| token.is_word(sql, "LIMIT"))?;
+    text_of(sql, &tokens[..at]).map(ToOwned::to_owned)
+}

@@ -1,0 +1,29 @@
+//! Statements that change rows: their clauses, the tables that they change and read, and whether they can run in chunks.
+//!
+//! `clauses` reads tokens, for `lint` and `plan` alike. Where the safety of rows rests on expressions, sqlparser reads them too.
+//! Nothing is printed back: what is sent is the user's text, with a range of keys added at a known place.
+
+mod chunkable;
+mod chunks;
+mod clauses;
+pub(crate) mod parser;
+mod reach;
+mod routine;
+mod session_use;
+mod statement;
+mod update;
+
+pub(crate) use chunkable::assigned_by_trigger;
+pub use chunks::{KeyColumn, KeyKind, Parts, parts};
+pub use clauses::Head;
+pub(crate) use clauses::{Clauses, ident, tables_in, written_rows};
+pub use parser::Name;
+pub use reach::Reach;
+pub(crate) use reach::{Holds, last_word};
+pub(crate) use routine::with_quoted_target;
+pub use routine::{Definitions, Routine, called};
+pub use session_use::SessionUse;
+pub(crate) use session_use::with_row_count;
+pub(crate) use statement::sets_sequence;
+pub use statement::{Change, Verb, change};
+pub use update::UpdateShape;

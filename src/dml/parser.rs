@@ -1,0 +1,38 @@
+//! The full parser, and the parts of its trees that several readers need.
+
+use sqlparser::ast::{Assignment, AssignmentTarget, ObjectName, Statement, TableFactor, TableWithJoins};
+use sqlparser::dialect::MySqlDialect;
+use sqlparser::parser::Parser;
+
+/// A table as a statement names it: its database, where one is written, and its name.
+pub type Name = (Option<String>, String);
+
+/// A parser at the beginning of the text; `None` where the text has no valid tokens.
+pub(crate) fn parser(sql: &str) -> Option<Parser<'static>> {
+    Parser::new(&MySqlDialect {}).with_recursion_limit(200).try_with_sql(sql).ok()
+}
+
+/// The statements of a text; `None` where the parser does not know all of it.
+pub(crate) fn parse(sql: &str) -> Option<Vec<Statement>> {
+    parser(sql)?.parse_statements().ok()
+}
+
+/// A name and what stands before it.
+pub(crate) fn name(name: &ObjectName) -> Name {
+    let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident()).map(|ident| ident.value.clone());
+    let last = parts.next().unwrap_or_default();
+    (parts.next(), last)
+}
+
+/// The first table or subquery of a join, and those that are joined to it.
+pub(crate) fn factors(table: &TableWithJoins) -> impl Iterator<Item = &TableFactor> {
+    std::iter::once(&table.relation).chain(table.joins.iter().map(|join| &join.relation))
+}
+
+/// The columns that an assignment sets.
+pub(crate) fn targets(assignment: &Assignment) -> &[ObjectName] {
+    match &assignment.target {
+        AssignmentTarget::ColumnName(column) => std::slice::from_ref(column),
+        AssignmentTarget::Tuple(columns) => columns,
+    }
+}

@@ -1,0 +1,402 @@
+//! INSERT, UPDATE, DELETE, REPLACE: what they change and read.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Visitor};
+
+use super::SessionUse;
+use super::chunkable::{self, Divisible, WhyNotDivisible};
+use super::parser::{Name, name, parse, targets};
+use crate::sql::{Cursor, Dialect, Function, Token, spliced, tokens};
+
+/// What is done to rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Verb {
+    /// INSERT
+    Insert,
+    /// REPLACE
+    Replace,
+    /// UPDATE
+    Update,
+    /// DELETE
+    Delete,
+}
+
+impl Verb {
+    /// The word that begins such a statement.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Insert => "INSERT",
+            Self::Replace => "REPLACE",
+            Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+        }
+    }
+
+    /// The verb that a word is, in any case.
+    pub(crate) fn of_word(word: &str) -> Option<Self> {
+        Self::of_trigger(word).or(word.eq_ignore_ascii_case(Self::Replace.word()).then_some(Self::Replace))
+    }
+
+    /// Whether it is INSERT or REPLACE.
+    pub(crate) const fn inserts(self) -> bool {
+        matches!(self, Self::Insert | Self::Replace)
+    }
+
+    /// The event of a trigger, by its word.
+    pub(crate) fn of_trigger(word: &str) -> Option<Self> {
+        [Self::Insert, Self::Update, Self::Delete].into_iter().find(|verb| verb.word().eq_ignore_ascii_case(word))
+    }
+}
+
+/// A statement that changes rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// What it does.
+    pub verb: Verb,
+    /// The tables whose rows change.
+    pub changed: Vec<Name>,
+    /// Every table that it names, those that change included.
+    pub named: Vec<Name>,
+    /// Rows change each for itself, unless the statement [reads its own table](Self::reads_its_own), so that it may run on some of
+    /// them and then on the others. Or why it may not.
+    pub divisible: Result<Divisible, WhyNotDivisible>,
+    /// An INSERT that names its rows.
+    pub lists: bool,
+    /// The list of columns of an INSERT, where it has one.
+    pub fills: Vec<String>,
+    /// An UPDATE that changes no row again that it has changed: it sets columns to values that do not depend on them.
+    pub settles: bool,
+    /// It needs what an earlier statement of its session left: a variable, the last AUTO_INCREMENT value, ...
+    pub needs_session: bool,
+}
+
+impl Change {
+    /// Whether the rows are the same after it has run once more.
+    pub(crate) fn may_run_twice(&self) -> bool {
+        self.settles || matches!(self.verb, Verb::Delete | Verb::Replace)
+    }
+
+    /// Whether a query in the statement reads the table that it changes: then each row depends on the others. Names without a
+    /// database are of `database`; where that is not known, they may be of any.
+    pub(crate) fn reads_its_own(&self, database: Option<&str>) -> bool {
+        let home = |name: &Name| name.0.as_deref().or(database).map(str::to_lowercase);
+        let same = |one: &Name, other: &Name| {
+            one.1.eq_ignore_ascii_case(&other.1) && home(one).zip(home(other)).is_none_or(|(one, other)| one == other)
+        };
+        self.changed.iter().any(|table| self.named.iter().filter(|other| same(table, other)).count() > 1)
+    }
+}
+
+/// Reads a statement; `None` when it is no INSERT, UPDATE, DELETE or REPLACE that the parser knows.
+pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
+    if sets_sequence(sql, dialect) {
+        return Some(Change {
+            verb: Verb::Update,
+            changed: Vec::new(),
+            named: Vec::new(),
+            divisible: Err("it sets a sequence"),
+            lists: true,
+            fills: Vec::new(),
+            settles: false,
+            needs_session: SessionUse::of(sql, dialect).needs_session(),
+        });
+    }
+    let written = sql;
+    let plain = without_options(&without_sequences(sql, dialect), dialect);
+    let sql = plain.as_str();
+    let statement = read(sql).or_else(|| read(&joined(sql, dialect)?))?;
+    let mut seen = StatementFacts::default();
+    let _ = statement.visit(&mut seen);
+    let session = SessionUse::of(sql, dialect);
+    let (verb, (changed, divisible)) = match &statement {
+        ast::Statement::Insert(insert) => {
+            let TableObject::TableName(table) = &insert.table else { return None };
+            let verb = if insert.replace_into { Verb::Replace } else { Verb::Insert };
+            (verb, (vec![name(table)], chunkable::insert(insert, !seen.aggregates)))
+        }
+        ast::Statement::Update(update) => (Verb::Update, chunkable::update(update)),
+        ast::Statement::Delete(delete) => (Verb::Delete, chunkable::delete(delete)),
+        _ => return None,
+    };
+    let divisible = divisible.and_then(|divisible| chunkable::listed(divisible, &statement, written, dialect));
+    let lists = matches!(&statement, ast::Statement::Insert(insert) if lists(insert));
+    let fills = match &statement {
+        ast::Statement::Insert(insert) => insert.columns.iter().map(|column| name(column).1).collect(),
+        _ => Vec::new(),
+    };
+    let update = if let ast::Statement::Update(update) = &statement { Some(update) } else { None };
+    let settles = update.is_some_and(|update| !reads_set(update, &seen.tables) && !has_volatile(update));
+    let fold = |(database, table): Name| (database.map(|name| dialect.fold(&name).into()), dialect.fold(&table).into());
+    Some(Change {
+        verb,
+        changed: changed.into_iter().map(fold).collect(),
+        named: seen.tables.into_iter().map(fold).collect(),
+        divisible,
+        lists,
+        fills,
+        settles,
+        needs_session: session.needs_session(),
+    })
+}
+
+/// Whether a value depends on more than the row, such as chance or the time.
+fn has_volatile(update: &ast::Update) -> bool {
+    a_value_has(
+        update,
+        &|expr| matches!(expr, Expr::Function(function) if Function::Volatile.has(&function.name.to_string())),
+    )
+}
+
+/// Whether a value depends on a column that the statement sets.
+fn reads_set(update: &ast::Update, named: &[Name]) -> bool {
+    let only = match &update.table.relation {
+        TableFactor::Table { name: table, alias, .. } if update.table.joins.is_empty() => {
+            Some(alias.as_ref().map_or_else(|| name(table).1, |alias| alias.name.value.clone()))
+        }
+        _ => None,
+    };
+    // A table may have two names in a statement.
+    let is_twice = |table: &Name| named.iter().filter(|other| other.1.eq_ignore_ascii_case(&table.1)).count() > 1;
+    let one_name_each = !named.iter().any(is_twice);
+    let is_set = |of: Option<&str>, column: &str| {
+        let set = update.assignments.iter().flat_map(targets);
+        set.map(name).any(|(table, set)| {
+            let apart =
+                table.as_deref().or(only.as_deref()).zip(of).is_some_and(|(table, of)| !table.eq_ignore_ascii_case(of));
+            set.eq_ignore_ascii_case(column) && !(apart && one_name_each)
+        })
+    };
+    a_value_has(update, &|expr| match expr {
+        Expr::Identifier(name) => is_set(None, &name.value),
+        Expr::CompoundIdentifier(names) => match names.as_slice() {
+            [.., table, column] => is_set(Some(&table.value), &column.value),
+            _ => true,
+        },
+        _ => false,
+    })
+}
+
+fn a_value_has(update: &ast::Update, is_so: &dyn Fn(&Expr) -> bool) -> bool {
+    update.assignments.iter().any(|assignment| {
+        let visited = ast::visit_expressions(&assignment.value, |expr| match is_so(expr) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        });
+        visited.is_break()
+    })
+}
+
+/// Whether a statement is `SELECT SETVAL(s, 1000)` or `DO SETVAL(..)`: it reads no row, and moves a sequence on.
+pub(crate) fn sets_sequence(sql: &str, dialect: Dialect) -> bool {
+    let tokens = tokens(sql, dialect);
+    let asks = tokens.first().is_some_and(|first| first.is_any(sql, &["SELECT", "DO"]));
+    asks && tokens.windows(2).any(|two| two[0].is_any(sql, &["SETVAL", "NEXTVAL"]) && two[1].is_punct(b'('))
+}
+
+fn read(sql: &str) -> Option<ast::Statement> {
+    let [statement] = parse(sql)?.try_into().ok()?;
+    Some(statement)
+}
+
+/// The statement without the words after its verb that say how rows are written, and which the parser does not know everywhere.
+fn without_options(sql: &str, dialect: Dialect) -> String {
+    const OPTIONS: &[&str] = &["DELAYED", "HIGH_PRIORITY", "IGNORE", "LOW_PRIORITY"];
+    let tokens = tokens(sql, dialect);
+    let deletes = tokens.first().is_some_and(|verb| verb.is_word(sql, "DELETE"));
+    let is_option = |token: &&Token| token.is_any(sql, OPTIONS) || deletes && token.is_word(sql, "QUICK");
+    let options = tokens.iter().skip(1).take_while(is_option);
+    spliced(sql, options.map(|token| (token.span.range(), " ".repeat(token.span.range().len()))))
+}
+
+/// `NEXT VALUE FOR s` as `NEXTVAL(s)`, which is the same and which the parser knows.
+fn without_sequences(sql: &str, dialect: Dialect) -> String {
+    let tokens = tokens(sql, dialect);
+    let words = Cursor::new(sql, dialect, &tokens);
+    let name = |at: usize| {
+        let last = tokens.get(if words.punct_at(at + 1, b'.') { at + 2 } else { at })?;
+        Some((tokens.get(at)?.span.start as usize, last.span.end as usize))
+    };
+    let mut read = sql.to_owned();
+    for at in (0..tokens.len()).rev() {
+        if words.is_any_at(at, &["NEXT", "PREVIOUS"])
+            && words.over(&tokens[at + 1..]).are(&["VALUE", "FOR"])
+            && let Some((from, to)) = name(at + 3)
+        {
+            let call = format!("NEXTVAL({})", &sql[from..to]);
+            read.replace_range(tokens[at].span.start as usize..to, &call);
+        }
+    }
+    read
+}
+
+/// `UPDATE a, b SET ..` as `UPDATE a JOIN b SET ..`, which is the same and which the parser knows.
+fn joined(sql: &str, dialect: Dialect) -> Option<String> {
+    let tokens = tokens(sql, dialect);
+    let before = tokens.iter().take_while(|token| !token.is_word(sql, "SET"));
+    let joins: Vec<_> =
+        before.filter(|token| token.is_punct(b',')).map(|comma| (comma.span.range(), " JOIN ")).collect();
+    (!joins.is_empty()).then(|| spliced(sql, joins))
+}
+
+/// What a walk over the whole statement finds.
+#[derive(Default)]
+struct StatementFacts {
+    tables: Vec<Name>,
+    /// What WITH gives a name is no table.
+    own_names: Vec<String>,
+    aggregates: bool,
+}
+
+impl Visitor for StatementFacts {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
+        let named = query.with.iter().flat_map(|with| &with.cte_tables);
+        self.own_names.extend(named.map(|table| table.alias.name.value.clone()));
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<()> {
+        let (database, table) = name(relation);
+        if database.is_some() || !self.own_names.iter().any(|own| own.eq_ignore_ascii_case(&table)) {
+            self.tables.push((database, table));
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        if let Expr::Function(function) = expr {
+            self.aggregates |= function.over.is_some() || Function::Aggregate.has(&function.name.to_string());
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Whether an INSERT names its rows itself, and no query gives them.
+fn lists(insert: &ast::Insert) -> bool {
+    insert.source.as_deref().is_none_or(|source| matches!(*source.body, ast::SetExpr::Values(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dml::written_rows;
+    use crate::sql::ServerVersion;
+
+    fn read(sql: &str) -> Change {
+        change(sql, Dialect::new(ServerVersion::new(10, 11, 19))).unwrap_or_else(|| panic!("{sql}"))
+    }
+
+    #[test]
+    fn statements_are_divided_where_each_row_stands_for_itself() {
+        for (sql, by) in [
+            ("UPDATE t SET n = n + 1", Some("t")),
+            ("UPDATE `shop`.`t` SET n = 0, m = COALESCE(m, 1) WHERE n IS NULL", Some("t")),
+            ("UPDATE t SET n = (SELECT MAX(x) FROM u WHERE u.id = t.id)", Some("t")),
+            ("UPDATE t SET n = (SELECT MAX(x) FROM t AS o)", None),
+            ("UPDATE t SET n = 1 LIMIT 5", None),
+            ("UPDATE t JOIN u ON u.id = t.id SET t.n = u.n", Some("t")),
+            ("UPDATE u, t AS x SET x.n = u.n, x.m = 1 WHERE u.id = x.id", Some("t")),
+            ("UPDATE t JOIN u ON u.id = t.id SET n = u.n", None),
+            ("UPDATE t JOIN u ON u.id = t.id SET t.n = u.n, u.n = 0", None),
+            ("UPDATE t JOIN t AS u ON u.id = t.p SET t.n = u.n", None),
+            ("UPDATE t JOIN (SELECT id, COUNT(*) AS n FROM u GROUP BY id) AS u ON u.id = t.id SET t.n = u.n", None),
+            ("DELETE x FROM t AS x JOIN u ON u.id = x.id", Some("t")),
+            ("DELETE t, u FROM t JOIN u ON u.id = t.id", None),
+            ("UPDATE app.t JOIN archive.t ON archive.t.id = app.t.id SET archive.t.n = app.t.n", None),
+            ("DELETE a FROM t a JOIN t b ON a.n = b.n AND a.id > b.id", None),
+            ("INSERT INTO t SELECT a.id, b.n FROM u a LEFT JOIN v b ON b.id = a.id", Some("u")),
+            ("INSERT INTO t SELECT a.id, b.n FROM u a RIGHT JOIN v b ON b.id = a.id", None),
+            ("UPDATE t SET n = @x", Some("t")),
+            ("UPDATE t SET n = (@x := @x + 1)", None),
+            ("UPDATE t SET n = LAST_INSERT_ID()", Some("t")),
+            ("UPDATE t SET n = LAST_INSERT_ID(n + 1)", None),
+            ("INSERT INTO t (a) SELECT LAST_INSERT_ID() FROM u", None),
+            ("UPDATE t SET n = own_function(n)", None),
+            ("UPDATE t SET n = d.lower(n)", None),
+            ("UPDATE t SET n = IF(n, DEFAULT(n), DATE(NOW())), m = UUID()", Some("t")),
+            ("INSERT INTO t SELECT own_sum(a) FROM u", None),
+            ("INSERT INTO t SELECT UNIQUE a FROM u", None),
+            ("INSERT INTO t SELECT /*M! DISTINCT */ a FROM u", None),
+            ("DELETE FROM t WHERE n < 5", Some("t")),
+            ("DELETE FROM t ORDER BY n LIMIT 5", None),
+            ("INSERT INTO t (a) SELECT a FROM u WHERE a > 3", Some("u")),
+            ("INSERT INTO t (a) SELECT a FROM u WHERE a IN (SELECT b FROM v)", Some("u")),
+            ("INSERT INTO t (a) SELECT a FROM u WHERE a NOT IN (SELECT a FROM t)", None),
+            ("INSERT INTO t (a) SELECT a FROM u WHERE a = (SELECT MAX(b) FROM v)", None),
+            ("INSERT INTO t (a) SELECT COUNT(*) FROM u", None),
+            ("INSERT INTO t (a) SELECT DISTINCT a FROM u", None),
+            ("INSERT INTO t (a) SELECT a FROM t", None),
+            ("INSERT INTO t (a) VALUES (1), (2)", None),
+            ("REPLACE INTO t (a) SELECT a FROM u", Some("u")),
+            ("INSERT INTO archive.t SELECT * FROM t", Some("t")),
+            ("INSERT INTO shop.t SELECT * FROM T", None),
+            ("UPDATE t SET n = n - (SELECT MIN(n) FROM shop.t AS o)", None),
+            ("DELETE FROM t WHERE ROWNUM() <= 1000", None),
+            ("UPDATE t SET n = RAND()", Some("t")),
+            ("UPDATE t SET n = RAND(7)", None),
+            ("UPDATE LOW_PRIORITY IGNORE shop.t SET n = 0 WHERE n IS NULL", Some("t")),
+            ("DELETE QUICK FROM t WHERE n = 0", Some("t")),
+        ] {
+            let change = read(sql);
+            let alone = !change.reads_its_own(Some("shop"));
+            assert_eq!(change.divisible.ok().filter(|_| alone).map(|parts| parts.by.1).as_deref(), by, "{sql}");
+        }
+    }
+
+    #[test]
+    fn written_rows_can_be_counted() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        for (sql, query) in [
+            ("INSERT INTO t (a, b) SELECT a, b FROM u;", Some("SELECT a, b FROM u")),
+            ("INSERT t (SELECT a FROM u) ON DUPLICATE KEY UPDATE a = 1", Some("(SELECT a FROM u)")),
+            (
+                "REPLACE t WITH x AS (SELECT 1) SELECT * FROM x RETURNING a",
+                Some("WITH x AS (SELECT 1) SELECT * FROM x"),
+            ),
+            ("INSERT INTO t VALUES (1)", None),
+            ("UPDATE t SET a = (SELECT 1 WHERE 2)", Some("SELECT 1 FROM t ")),
+            (
+                "UPDATE t x JOIN u ON u.a = x.a SET x.b = 1 WHERE x.c < 5",
+                Some("SELECT 1 FROM t x JOIN u ON u.a = x.a WHERE x.c < 5"),
+            ),
+            ("DELETE FROM t WHERE a = 1 LIMIT 5;", Some("SELECT 1 FROM t WHERE a = 1 LIMIT 5")),
+            ("DELETE x FROM t x", Some("SELECT 1 FROM t x ")),
+        ] {
+            assert_eq!(written_rows(sql, dialect).as_deref(), query, "{sql}");
+        }
+    }
+
+    #[test]
+    fn what_was_changed_is_not_changed_again() {
+        for (sql, settles) in [
+            ("UPDATE t SET name = CONCAT(first, ' ', last)", true),
+            ("UPDATE t SET n = n + 1", false),
+            ("UPDATE t x SET x.n = COALESCE(x.n, 0)", false),
+            ("UPDATE t SET at = NOW()", false),
+            ("UPDATE t SET code = UUID()", false),
+        ] {
+            assert_eq!(read(sql).settles, settles, "{sql}");
+        }
+    }
+
+    #[test]
+    fn what_a_session_left_is_seen() {
+        for (sql, needs) in [
+            ("INSERT INTO t (p) VALUES (LAST_INSERT_ID())", true),
+            ("INSERT INTO t (p) VALUES (@id)", true),
+            ("INSERT INTO t (p) VALUES (@@auto_increment_increment)", false),
+            ("INSERT INTO t (p) VALUES ('@id')", false),
+        ] {
+            assert_eq!(read(sql).needs_session, needs, "{sql}");
+        }
+    }
+
+    #[test]
+    fn tables_are_found() {
+        let change = read("UPDATE a, shop.b SET a.x = b.x WHERE a.id IN (SELECT id FROM c)");
+        let shown = |names: &[Name]| names.iter().map(|(_, name)| name.clone()).collect::<Vec<_>>().join(" ");
+        assert_eq!(shown(&change.named), "a b c");
+    }
+}

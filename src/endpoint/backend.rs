@@ -1,0 +1,276 @@
+//! A client's session with its node, and what the endpoint itself asks there.
+
+use std::io;
+
+use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, Step, number};
+use crate::server_error;
+use crate::wire::{Agreed, HEAD, Wire, packets, read_head};
+
+/// How many bytes of a packet are looked at.
+pub(super) const LOOK: usize = 64;
+
+const QUERY: u8 = 0x03;
+const PING: u8 = 0x0E;
+const PREPARE: u8 = 0x16;
+const CLOSE: u8 = 0x19;
+
+/// A client's session with its node.
+pub struct Lane {
+    pub(super) wire: Wire,
+    pub(super) agreed: Agreed,
+    pub(super) status: u16,
+    thread: u32,
+    /// A question is under way. One that was dropped half-way leaves the session unusable.
+    busy: bool,
+    /// What `ROW_COUNT()` would be, had the last statement run in this session.
+    pub(super) row_count: Option<u64>,
+}
+
+/// An answer that was read to its end.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reply {
+    /// Its packets, counted from 1 on.
+    pub(super) bytes: Vec<u8>,
+    /// Where its last packet has the state of the session.
+    pub(super) status_at: Option<usize>,
+    /// The error that it ends with.
+    pub error: Option<ServerError>,
+}
+
+/// An error of the server's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerError {
+    /// Its number.
+    pub code: u16,
+    /// The five characters of the SQL state.
+    pub state: String,
+    /// The server's words.
+    pub message: String,
+}
+
+impl ServerError {
+    fn read(payload: &[u8]) -> Self {
+        let code = payload.get(1..3).and_then(|two| two.try_into().ok()).map_or(0, u16::from_le_bytes);
+        let rest = payload.get(3..).unwrap_or_default();
+        let marked = rest.strip_prefix(b"#").and_then(|rest| rest.split_at_checked(5));
+        let (state, message) = marked.unwrap_or((b"HY000", rest));
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Self { code, state: text(state), message: text(message) }
+    }
+}
+
+impl Lane {
+    pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
+        Self { wire, agreed, status: 0, thread, busy: false, row_count: None }
+    }
+
+    /// The node's number for the session.
+    pub fn thread(&self) -> u32 {
+        self.thread
+    }
+
+    /// What the server last said of the session: an open transaction, whether each statement commits, and how texts are read.
+    pub(super) fn state(&self) -> u16 {
+        self.status & (IN_TRANSACTION | AUTOCOMMIT | NO_BACKSLASH_ESCAPES)
+    }
+
+    /// Whether a transaction is open, as far as the server has said.
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.status & IN_TRANSACTION != 0
+    }
+
+    /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
+    pub(crate) fn changed(&mut self, changed: u64, matched: u64, id: u64) -> Reply {
+        let rows = if self.agreed.counts_found { matched } else { changed };
+        self.row_count = Some(rows);
+        Reply::changed(rows, id)
+    }
+
+    /// Sends one statement and reads the answer to its end.
+    ///
+    /// # Errors
+    /// When the connection breaks, or broke before.
+    pub async fn ask(&mut self, sql: &str) -> io::Result<Reply> {
+        self.command(&[&[QUERY], sql.as_bytes()].concat(), Kind::Results).await
+    }
+
+    /// Has the server read a statement without running it. Its error, where it cannot.
+    ///
+    /// # Errors
+    /// When the connection breaks.
+    pub async fn read(&mut self, sql: &str) -> io::Result<Option<Reply>> {
+        /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: it was read, and is not kept.
+        const NOT_KEPT: [u16; 2] = [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
+        let reply = self.command(&[&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared).await?;
+        if let Some(error) = &reply.error {
+            let is_read = NOT_KEPT.contains(&error.code);
+            return Ok((!is_read).then_some(reply));
+        }
+        let number = reply.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default();
+        self.command(&[&[CLOSE], number].concat(), Kind::Silent).await?;
+        Ok(None)
+    }
+
+    /// Sends one command and reads the answer to its end.
+    pub(super) async fn command(&mut self, command: &[u8], kind: Kind) -> io::Result<Reply> {
+        if std::mem::replace(&mut self.busy, true) {
+            return Err(io::Error::other("an earlier statement of the session was left half-way"));
+        }
+        self.wire.send(&packets(0, command)).await?;
+        let mut reply = Reply::default();
+        let Some(mut answer) = Response::new(kind, Form { short: self.agreed.short }) else {
+            self.busy = false;
+            return Ok(reply);
+        };
+        loop {
+            let message = self.wire.message().await?;
+            let payload = &message.payload;
+            let at = reply.bytes.len() + HEAD;
+            let step = answer.packet(&payload[..payload.len().min(LOOK)], payload.len());
+            reply.bytes.extend_from_slice(&message.packets());
+            match step {
+                Step::More => {}
+                // There is no local file to send.
+                Step::File => self.wire.send(&packets(message.number.wrapping_add(1), &[])).await?,
+                Step::End => {
+                    self.status = answer.status.unwrap_or(self.status);
+                    reply.status_at = answer.status_at.map(|place| at + place);
+                    reply.error = answer.failed.then(|| ServerError::read(payload));
+                    self.busy = false;
+                    return Ok(reply);
+                }
+            }
+        }
+    }
+
+    /// Shows the node that the session lives.
+    pub(super) async fn keep_alive(&mut self) -> io::Result<()> {
+        self.command(&[PING], Kind::One).await.map(drop)
+    }
+
+    /// The rows of a query, as text. None where the server refuses it.
+    ///
+    /// # Errors
+    /// When the connection breaks.
+    pub async fn values(&mut self, sql: &str) -> io::Result<Vec<Vec<Option<String>>>> {
+        let reply = self.ask(sql).await?;
+        Ok(if reply.error.is_some() { Vec::new() } else { reply.rows(self.agreed.short) })
+    }
+}
+
+impl Reply {
+    /// An OK. It says nothing of the session, which [`Reply::add_status`] does.
+    pub fn done() -> Self {
+        Self::of(&[0, 0, 0, 0, 0, 0, 0], Some(3), None)
+    }
+
+    /// The same after so many rows were changed.
+    fn changed(rows: u64, id: u64) -> Self {
+        let mut payload = vec![0];
+        for number in [rows, id] {
+            payload.push(0xFE);
+            payload.extend_from_slice(&number.to_le_bytes());
+        }
+        let status_at = payload.len();
+        payload.extend_from_slice(&[0, 0, 0, 0]);
+        Self::of(&payload, Some(status_at), None)
+    }
+
+    /// An error that a server could have given.
+    pub fn refusal(code: u16, state: &str, message: &str) -> Self {
+        let bytes = crate::wire::error(1, code, state, message);
+        let error = ServerError { code, state: state.to_owned(), message: message.to_owned() };
+        Self { bytes, status_at: None, error: Some(error) }
+    }
+
+    /// Says more of the session, at the reply's end.
+    pub(super) fn add_status(&mut self, flag: u16) {
+        let place = self.status_at.and_then(|at| self.bytes.get_mut(at..at + 2));
+        if let Some(place) = place {
+            place.iter_mut().zip(flag.to_le_bytes()).for_each(|(byte, flag)| *byte |= flag);
+        }
+    }
+
+    /// Takes back what it says of the session.
+    pub(super) fn remove_status(&mut self, flag: u16) {
+        if let Some(place) = self.status_at.and_then(|at| self.bytes.get_mut(at..at + 2)) {
+            place.iter_mut().zip(flag.to_le_bytes()).for_each(|(byte, flag)| *byte &= !flag);
+        }
+    }
+
+    /// Its packets, counted from `number` on, which is then that of the next one.
+    pub(super) fn counted_from(mut self, number: &mut u8) -> Vec<u8> {
+        let mut at = 0;
+        while let Some((length, _)) = self.bytes.get(at..).and_then(read_head) {
+            self.bytes[at + HEAD - 1] = *number;
+            *number = number.wrapping_add(1);
+            at += HEAD + length;
+        }
+        self.bytes
+    }
+
+    fn of(payload: &[u8], status_at: Option<usize>, error: Option<ServerError>) -> Self {
+        Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEAD + at), error }
+    }
+
+    /// The rows of its first result.
+    fn rows(&self, short: bool) -> Vec<Vec<Option<String>>> {
+        let mut rest = &self.bytes[..];
+        let mut payloads = Vec::new();
+        while let Some((length, _)) = read_head(rest) {
+            let Some((payload, more)) = rest.get(HEAD..).and_then(|rest| rest.split_at_checked(length)) else { break };
+            payloads.push(payload);
+            rest = more;
+        }
+        let Some((columns, _)) = payloads.first().and_then(|first| number(first)) else { return Vec::new() };
+        let before = 1 + usize::try_from(columns).unwrap_or_default() + usize::from(!short);
+        let rows = payloads.get(before..payloads.len().max(before + 1) - 1).unwrap_or_default();
+        rows.iter().map(|row| values(row)).collect()
+    }
+}
+
+fn values(mut row: &[u8]) -> Vec<Option<String>> {
+    let mut values = Vec::new();
+    while let Some(first) = row.first() {
+        if *first == 0xFB {
+            values.push(None);
+            row = &row[1..];
+            continue;
+        }
+        let Some((length, head)) = number(row) else { break };
+        let end = head + usize::try_from(length).unwrap_or_default();
+        let Some(value) = row.get(head..end) else { break };
+        values.push(Some(String::from_utf8_lossy(value).into_owned()));
+        row = &row[end..];
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_read() {
+        let payloads: [&[u8]; 6] =
+            [&[2], b"\x03def", b"\x03def", &[0xFE, 0, 0, 2, 0], b"\x011\xFB", &[0xFE, 0, 0, 2, 0]];
+        let bytes = payloads.iter().flat_map(|payload| packets(1, payload)).collect();
+        let reply = Reply { bytes, ..Reply::default() };
+        assert_eq!(reply.rows(false), [[Some("1".to_owned()), None]]);
+    }
+
+    #[test]
+    fn several_replies_become_one_answer() {
+        let mut number = 3;
+        let mut one = Reply::done();
+        one.add_status(crate::endpoint::response::MORE_RESULTS);
+        assert_eq!(one.counted_from(&mut number), [7, 0, 0, 3, 0, 0, 0, 8, 0, 0, 0]);
+        assert_eq!(Reply::done().counted_from(&mut number), [7, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn an_error_is_read() {
+        let error = ServerError::read(b"\xFF\x15\x04#28000Access denied");
+        assert_eq!((error.code, error.state.as_str(), error.message.as_str()), (1045, "28000", "Access denied"));
+    }
+}

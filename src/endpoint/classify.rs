@@ -1,0 +1,253 @@
+//! What a statement asks for, as far as the endpoint does something about it.
+
+use std::collections::BTreeMap;
+
+use crate::ddl::ast::{Body, Class, Kind, ObjectName};
+use crate::dml::{self, Name, Verb};
+use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
+
+/// What a statement asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Asked {
+    /// Nothing that concerns the endpoint.
+    Other,
+    /// It sets variables, perhaps the way in which texts are read.
+    Set,
+    /// It writes rows, or may.
+    Rows,
+    /// The same, in a statement that any session could run. It names these tables.
+    Bulk(Vec<Name>),
+    /// It calls a procedure, which may write rows.
+    Call,
+    /// It takes back what the transaction has written.
+    Rollback,
+    /// It sets a savepoint.
+    Savepoint,
+    /// It locks tables, until it gives them back or begins a transaction.
+    Lock,
+    Unlock,
+    /// It changes definitions, unless all these tables are temporary ones. Without names it does in any case.
+    Change(Vec<ObjectName>),
+    /// PREPARE name FROM text: what comes after FROM.
+    Prepare {
+        name: String,
+        text: String,
+    },
+    /// EXECUTE name.
+    Execute(String),
+    /// EXECUTE IMMEDIATE text: what gives the text.
+    ExecuteText(String),
+}
+
+/// Reads a statement.
+pub(super) fn asked(text: &str, dialect: Dialect) -> Asked {
+    let tree = crate::ddl::parse(text, dialect);
+    let temporary = match &tree.body {
+        Body::CreateTable(create) => create.temporary,
+        Body::Drop(drop) => drop.temporary,
+        Body::Sequence(sequence) => sequence.temporary,
+        _ => false,
+    };
+    match tree.kind {
+        _ if temporary => Asked::Other,
+        // The client's own account: the endpoint's is another one.
+        _ if tree.body == Body::OwnAccount => Asked::Other,
+        Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => Asked::Change(Vec::new()),
+        Kind::DropTable => match tree.body {
+            Body::Drop(drop) => Asked::Change(drop.names),
+            _ => Asked::Change(Vec::new()),
+        },
+        Kind::OptimizeTable | Kind::AnalyzeTable | Kind::RepairTable => match tree.body {
+            Body::Maintenance(work) if work.local => Asked::Other,
+            Body::Maintenance(work) => Asked::Change(work.tables),
+            _ => Asked::Change(Vec::new()),
+        },
+        Kind::AlterTable | Kind::TruncateTable | Kind::RenameTable | Kind::CreateIndex | Kind::DropIndex => {
+            Asked::Change(tree.objects.into_iter().take(1).collect())
+        }
+        kind if kind.class() == Class::Ddl => Asked::Change(Vec::new()),
+        Kind::Set => Asked::Set,
+        // After SET STATEMENT .. FOR, where there is one.
+        Kind::Prepare | Kind::Execute => prepared(text.get(tree.span.start as usize..).unwrap_or(text), dialect),
+        Kind::LockTables => Asked::Lock,
+        Kind::UnlockTables => Asked::Unlock,
+        Kind::Transaction => {
+            let tokens = sql::tokens(text, dialect);
+            let is = |word: &str| tokens.first().is_some_and(|first| first.is_word(text, word));
+            match () {
+                // ROLLBACK TO a savepoint keeps what was written before it.
+                () if is("ROLLBACK") && !tokens.iter().any(|token| token.is_word(text, "TO")) => Asked::Rollback,
+                () if is("START") || is("BEGIN") => Asked::Unlock,
+                () if is("SAVEPOINT") => Asked::Savepoint,
+                () => Asked::Other,
+            }
+        }
+        Kind::Call => Asked::Call,
+        kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Asked::Rows, Asked::Bulk),
+        _ => Asked::Other,
+    }
+}
+
+/// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
+fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
+    let change = dml::change(text, dialect)?;
+    let many = matches!(change.verb, Verb::Update | Verb::Delete) || change.divisible.is_ok();
+    let is_own = |token: &sql::Token| {
+        matches!(token.kind, TokenKind::Variable | TokenKind::Punct(b'?'))
+            || token.is_word(text, "RETURNING")
+            || token.kind == TokenKind::Word && Function::Caller.has(token.text(text))
+    };
+    let any_session = !change.needs_session && !sql::tokens(text, dialect).iter().any(is_own);
+    (many && any_session).then_some(change.named)
+}
+
+/// `PREPARE name FROM text`, `EXECUTE name USING ..`, `EXECUTE IMMEDIATE text USING ..`.
+fn prepared(text: &str, dialect: Dialect) -> Asked {
+    let tokens = sql::tokens(text, dialect);
+    let lower = |name: sql::Token| name.unquoted(text, dialect).to_lowercase();
+    let written = |expression: &[sql::Token]| sql::text_of(text, expression).unwrap_or_default().to_owned();
+    match ProgramStatement::read(text, dialect, &tokens) {
+        Some(ProgramStatement::Prepare { name, text }) => Asked::Prepare { name: lower(name), text: written(text) },
+        Some(ProgramStatement::ExecuteImmediate { text, .. }) => Asked::ExecuteText(written(text)),
+        Some(ProgramStatement::Execute { name, .. }) => Asked::Execute(lower(name)),
+        _ => Asked::Other,
+    }
+}
+
+/// A text that was prepared, and the default database then.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PreparedText {
+    pub(super) text: String,
+    pub(super) database: Option<String>,
+}
+
+/// Texts that were prepared, and wait to be run.
+#[derive(Debug, Default)]
+pub(super) struct Prepared {
+    /// By the node's number.
+    by_number: BTreeMap<u32, PreparedText>,
+    /// By the name that PREPARE gave them.
+    by_name: BTreeMap<String, PreparedText>,
+    last: Option<u32>,
+}
+
+/// Stands for the statement that was prepared last.
+const LAST: u32 = u32::MAX;
+
+impl Prepared {
+    pub(super) fn keep(&mut self, number: u32, text: PreparedText) {
+        self.last = Some(number);
+        self.by_number.insert(number, text);
+    }
+
+    /// A PREPARE has failed: there is no last one.
+    pub(super) fn forget_last(&mut self) {
+        self.last = None;
+    }
+
+    pub(super) fn name(&mut self, name: String, text: PreparedText) {
+        self.by_name.insert(name, text);
+    }
+
+    pub(super) fn named(&self, name: &str) -> Option<PreparedText> {
+        self.by_name.get(name).cloned()
+    }
+
+    /// The text after the number in a command.
+    pub(super) fn numbered(&self, command: &[u8]) -> Option<PreparedText> {
+        let number = number(command)?;
+        let number = if number == LAST { self.last? } else { number };
+        self.by_number.get(&number).cloned()
+    }
+
+    pub(super) fn close(&mut self, command: &[u8]) {
+        if let Some(number) = number(command) {
+            self.by_number.remove(&number);
+        }
+    }
+}
+
+fn number(command: &[u8]) -> Option<u32> {
+    Some(u32::from_le_bytes(command.get(1..5)?.try_into().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn only_what_changes_definitions_is_held_up() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let change = |text: &str| match asked(text, dialect) {
+            Asked::Change(names) => Some(names.into_iter().map(|name| name.qualified(None)).collect::<Vec<_>>()),
+            _ => None,
+        };
+        for (text, expected) in [
+            ("ALTER TABLE t ADD c INT", Some(vec!["t"])),
+            ("/* hint */ alter table d.t add c int", Some(vec!["d.t"])),
+            ("/*!50100 ALTER TABLE t ADD c INT */", Some(vec!["t"])),
+            ("SET STATEMENT max_statement_time = 1 FOR ALTER TABLE t ADD c INT", Some(vec!["t"])),
+            ("CREATE TABLE t (a INT)", Some(vec![])),
+            ("CREATE TABLE t AS SELECT 1", Some(vec![])),
+            ("DROP TABLE a, b", Some(vec!["a", "b"])),
+            ("RENAME TABLE a TO b", Some(vec!["a"])),
+            ("TRUNCATE t", Some(vec!["t"])),
+            ("CREATE UNIQUE INDEX i ON t (a)", Some(vec!["t"])),
+            ("OPTIMIZE TABLE t", Some(vec!["t"])),
+            ("GRANT SELECT ON *.* TO u", Some(vec![])),
+            ("CREATE OR REPLACE VIEW v AS SELECT 1", Some(vec![])),
+            ("OPTIMIZE LOCAL TABLE t", None),
+            ("CREATE TEMPORARY TABLE t (a INT)", None),
+            ("DROP TEMPORARY TABLE t", None),
+            ("SET PASSWORD = PASSWORD('x')", None),
+            ("SELECT GET_LOCK('a', 1)", None),
+            ("SHOW CREATE TABLE t", None),
+        ] {
+            let expected = expected.map(|names| names.into_iter().map(ToOwned::to_owned).collect());
+            assert_eq!(change(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn texts_after_prepare_and_execute_are_found() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let prepare = |name: &str, text: &str| Asked::Prepare { name: name.to_owned(), text: text.to_owned() };
+        for (text, expected) in [
+            ("PREPARE s FROM @sql", prepare("s", "@sql")),
+            ("prepare `S` from 'DROP TABLE t'", prepare("s", "'DROP TABLE t'")),
+            ("EXECUTE s USING @a", Asked::Execute("s".to_owned())),
+            ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Asked::ExecuteText("CONCAT('DROP ', @x)".to_owned())),
+            ("PREPARE s FROM CONVERT(@sql USING utf8)", prepare("s", "CONVERT(@sql USING utf8)")),
+            ("UPDATE d.t SET a = 1", Asked::Bulk(vec![(Some("d".to_owned()), "t".to_owned())])),
+            ("UPDATE t SET a = ?", Asked::Rows),
+            ("DELETE FROM t RETURNING a", Asked::Rows),
+            ("UPDATE t SET a = @x", Asked::Rows),
+            ("INSERT INTO t VALUES (1)", Asked::Rows),
+            ("CALL p()", Asked::Call),
+            ("UPDATE t SET a = CURRENT_USER()", Asked::Rows),
+            ("UPDATE t SET a = @@identity", Asked::Rows),
+            ("ROLLBACK", Asked::Rollback),
+            ("rollback work", Asked::Rollback),
+            ("ROLLBACK TO SAVEPOINT s", Asked::Other),
+            ("SAVEPOINT s", Asked::Savepoint),
+            ("LOCK TABLES t WRITE", Asked::Lock),
+            ("start transaction", Asked::Unlock),
+            ("COMMIT", Asked::Other),
+        ] {
+            assert_eq!(asked(text, dialect), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_last_statement_may_go_without_its_number() {
+        let mut prepared = Prepared::default();
+        let text = PreparedText { text: "DROP TABLE t".to_owned(), database: Some("d".to_owned()) };
+        prepared.keep(7, text.clone());
+        for command in [&[0x17, 7, 0, 0, 0][..], &[0x17, 0xFF, 0xFF, 0xFF, 0xFF]] {
+            assert_eq!(prepared.numbered(command).as_ref(), Some(&text));
+        }
+        prepared.close(&[0x19, 7, 0, 0, 0]);
+        assert_eq!(prepared.numbered(&[0x17, 7, 0, 0, 0]), None);
+    }
+}

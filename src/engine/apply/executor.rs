@@ -1,0 +1,125 @@
+//! Hands each action of the machine to its driver.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::context::Context;
+use super::method::rsu::Rsu;
+use super::method::{backfill, copy, toi, without_default};
+use super::session;
+use super::step::survey::{self, Surveyor};
+use super::step::turn::{self, Turns};
+use super::step::{blockers, conversion_window, guards, preflight, write_watch};
+use crate::engine::runtime::signals::Stop;
+use crate::run::{Action, Answer, Direction, Extent, Goal, State};
+
+/// The context of a run, and the drivers that keep something from one action to the next.
+pub(crate) struct Executor<'a> {
+    pub(crate) cx: Context<'a>,
+    pub(crate) turns: Turns,
+    pub(crate) rsu: Rsu,
+    surveyor: Surveyor,
+}
+
+impl<'a> Executor<'a> {
+    pub(crate) fn new(cx: Context<'a>) -> Self {
+        Self { cx, turns: Turns::default(), rsu: Rsu::default(), surveyor: Surveyor::default() }
+    }
+
+    /// Does one action.
+    pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        let Self { cx, turns, rsu, surveyor } = self;
+        cx.pass = state.pass;
+        if matches!(action, Action::Vet { .. } | Action::Clear)
+            && let Some(failure) = before_first_node(cx, state).await
+        {
+            return failure;
+        }
+        match *action {
+            Action::Survey => surveyor.survey(cx, turns, state).await,
+            Action::Compare { node } => survey::compare(cx, node).await,
+            Action::Pause { millis, ref why } => {
+                cx.run.reporter.waiting(why);
+                sleep(Duration::from_millis(millis)).await;
+                Answer::Done
+            }
+            Action::Vet { node } => preflight::vet(cx, node).await,
+            Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+            Action::Desync { node } => turn::desync(cx, node).await,
+            Action::CatchUp { node } => turns.catch_up(cx, node).await,
+            Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
+            Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+            Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
+            Action::OpenWindow => conversion_window::open(cx, state).await,
+            Action::CloseWindow => conversion_window::close(cx, state).await,
+            Action::Guard => guards::guard(cx).await,
+            Action::Unguard => guards::unguard(cx).await,
+            Action::Shield { node } => guards::shield(cx, node, state).await,
+            Action::Begin { node, statement, direction } => {
+                rsu.begin(cx, turns, node, statement, direction, stop).await
+            }
+            Action::Release { node, statement, .. } => {
+                surveyor.rows.ask_before_the_last(cx, state, node, statement);
+                rsu.release(cx, turns, node, stop).await
+            }
+            Action::Kill { node } => rsu.kill(cx, node).await,
+            Action::Clear => clear(cx, state).await,
+            Action::Toi { direction } => {
+                let answer = match toi::run(cx, direction).await {
+                    Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
+                    other => other,
+                };
+                write_watch::lower(cx).await;
+                answer
+            }
+            Action::Copy => copy::fill(cx).await,
+            Action::Swap => copy::swap(cx).await,
+            Action::Tidy => copy::tidy(cx).await,
+            Action::ChangeRows => backfill::run(cx).await,
+        }
+    }
+}
+
+/// Whether no node has a statement of the pass yet, and the first one is to get it.
+fn begins(state: &State) -> bool {
+    state.goal == Goal::Forward && state.all_hold(0)
+}
+
+/// Before the first node gets a statement, the steps before it run, backfills catch up with the clients, and the rows are asked what the
+/// plan could not ask them: for a roll once its triggers are there.
+async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
+    if !begins(state) {
+        return None;
+    }
+    if let Some(failure) = write_watch::begin(cx).await {
+        return Some(failure);
+    }
+    if let Some(failure) = session::before_change(cx).await {
+        return Some(failure);
+    }
+    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards.is_some()) {
+        return None;
+    }
+    match write_watch::catch_up(cx, false).await {
+        None if write_watch::has_last_moment(cx) => None,
+        None => preflight::late_checks(cx).await,
+        failed => failed,
+    }
+}
+
+/// Waits for the sessions that would block a statement. A fence goes up only after that, so that it is up for a moment.
+async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
+    let cleared = blockers::wait_until_clear(cx).await;
+    if cleared != Answer::Done || !begins(state) || !write_watch::has_last_moment(cx) {
+        return cleared;
+    }
+    let failure = match write_watch::catch_up(cx, true).await {
+        None => preflight::late_checks(cx).await,
+        failed => failed,
+    };
+    if failure.is_some() {
+        write_watch::lower(cx).await;
+    }
+    failure.unwrap_or(cleared)
+}

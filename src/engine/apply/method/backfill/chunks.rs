@@ -1,0 +1,231 @@
+//! One statement, part after part along the primary key.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::chunk_size::Pace;
+use super::marks::{Mark, Marks};
+use super::throttle::wait_for_room;
+use super::{Count, TRIES, begin, commit, is_too_large, lock, locking, looks_back, lost, report_started};
+use crate::cluster::{ClusterError, Session};
+use crate::dml::{Parts, Verb, assigned_by_trigger, change};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::MigrationSession;
+use crate::engine::apply::session::is_saved;
+use crate::event::Event;
+use crate::plan::PlannedStatement;
+
+/// How often progress is reported.
+const PROGRESS: Duration = Duration::from_secs(1);
+
+/// A trigger that runs for the rows of a table.
+struct Trigger {
+    name: String,
+    before_update: bool,
+    body: String,
+}
+
+/// The user's triggers on the table that divides a statement.
+async fn triggers(cx: &mut Context<'_>, parts: &Parts) -> Result<Vec<Trigger>, ClusterError> {
+    const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
+                            FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
+    let rows =
+        cx.nodes.writer_observer().await?.query_with(TRIGGERS, (&parts.table.database, &parts.table.table)).await?;
+    let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
+    let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
+    all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));
+    Ok(all)
+}
+
+/// Why the parts would not equal the whole, by what only the server knows at this point.
+pub(super) async fn objection(
+    cx: &mut Context<'_>,
+    session: &mut Session,
+    statement: &PlannedStatement,
+) -> Result<Option<String>, ClusterError> {
+    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
+    let dialect = cx.plan.dialect();
+    if change(&statement.execute, dialect).is_some_and(|change| change.verb == Verb::Update) {
+        let moves = |trigger: &Trigger| {
+            trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
+        };
+        if let Some(trigger) = triggers(cx, parts).await?.into_iter().find(moves) {
+            return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
+        }
+    }
+    // Two rows with one key are rare, and SQL leaves open which of them stays. That is no reason to stop a large change.
+    if parts.in_order && !statement.rows.as_ref().is_some_and(|rows| rows.large) {
+        let plan =
+            session.one(&format!("EXPLAIN {}", statement.execute), crate::engine::scratch::session::LIMIT).await?;
+        let Some(first) = plan.first() else { return Ok(None) };
+        let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
+        let is_it =
+            table.is_some_and(|table| table.eq_ignore_ascii_case(parts.shown.as_ref().unwrap_or(&parts.table.table)));
+        if !is_it || key.is_some_and(|key| key != "PRIMARY") {
+            return Ok(Some("the server reads its rows in another order than that of the primary key".to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Runs what is left of the statement. The rows that it changed, those of earlier tries included.
+pub(super) async fn run(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statement: &PlannedStatement,
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(Count::default()) };
+    if mark.is_some() {
+        open.advance(cx.plan, statement.index, statement.index).await?;
+    }
+    open.reach(cx, statement).await?;
+    let mark = match mark {
+        Some(mark) => Some(mark),
+        None => first_mark(cx, open, marks, parts).await?,
+    };
+    // The table is empty.
+    let Some(mark) = mark else {
+        open.row_count = 0;
+        return Ok(Count::default());
+    };
+    if !mark.done {
+        report_started(cx, open.session.node(), statement);
+    }
+    // The parts are one statement to whoever wrote it, and have one NOW(). But a stamp must not go back.
+    if !parts.stamps && triggers(cx, parts).await?.is_empty() {
+        open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
+    }
+    let divided = Divided { statement, parts, marks, locking: locking(cx, statement), row_count: open.row_count };
+    let (mut upto, mut done, mut count) =
+        (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
+    let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
+    let (mut pace, mut attempt) = (Pace::new(), 0);
+    while !done {
+        let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
+        let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
+            Ok((now, work)) => {
+                (count, done, attempt) = (now, end == mark.last, 0);
+                upto = Some(end);
+                work
+            }
+            Err(error) if lost(&error) && attempt < TRIES => {
+                attempt += 1;
+                open.session.query("ROLLBACK").await?;
+                pace.lost();
+                sleep(Duration::from_millis(10) * attempt).await;
+                continue;
+            }
+            Err(error) if is_too_large(&error) && pace.size() > 1 => {
+                open.session.query("ROLLBACK").await?;
+                pace.too_large();
+                continue;
+            }
+            Err(error) => {
+                let change = change(&statement.execute, cx.plan.dialect());
+                cx.request.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
+                return Err(error);
+            }
+        };
+        let rest = pace.took(work);
+        if reported.elapsed() > PROGRESS {
+            reported = Instant::now();
+            let seconds = started.elapsed().as_secs_f64();
+            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds });
+        }
+        sleep(rest).await;
+        wait_for_room(&mut cx.nodes, &mut looked).await;
+    }
+    open.session.query("SET SESSION timestamp = DEFAULT").await?;
+    Ok(count)
+}
+
+/// Marks the beginning, and the last key of today: rows that clients add after it are not the migration's.
+async fn first_mark(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    parts: &Parts,
+) -> Result<Option<Mark>, ClusterError> {
+    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(None) };
+    open.save(cx).await?;
+    marks.begin(&mut open.session, Some(&last)).await?;
+    marks.read(&mut open.session).await
+}
+
+/// What all parts of a statement share.
+struct Divided<'a> {
+    statement: &'a PlannedStatement,
+    parts: &'a Parts,
+    marks: &'a Marks,
+    locking: Option<String>,
+    /// `ROW_COUNT()` before the statement.
+    row_count: i64,
+}
+
+impl Divided<'_> {
+    /// One part and its mark, in one transaction. The count with it, and how long the server worked on its rows.
+    async fn part(
+        &self,
+        cx: &mut Context<'_>,
+        open: &mut MigrationSession,
+        (from, end): (Option<&[String]>, &[String]),
+        is_last: bool,
+        before: Count,
+    ) -> Result<(Count, Duration), ClusterError> {
+        let Self { statement, parts, marks, .. } = self;
+        // LAST_INSERT_ID() is that of the statement's first row.
+        let keeps_id = before.changed > 0 && is_saved(cx);
+        let start =
+            if keeps_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
+        begin(&mut open.session, statement, true, start).await?;
+        let began = Instant::now();
+        if let Some(rows) = &self.locking {
+            lock(
+                &mut open.session,
+                &format!("{rows} AND {} FOR UPDATE", parts.range(parts.shown.as_deref(), from, end)),
+            )
+            .await?;
+        }
+        open.row_count = self.row_count;
+        let outcome = open.execute(&parts.statement(&statement.execute, from, end), looks_back(statement)).await?;
+        let (work, mut count) = (began.elapsed(), before);
+        count.add(&outcome);
+        if keeps_id {
+            open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
+        }
+        marks.advance(&mut open.session, from, Some(end), outcome.affected_rows, is_last).await?;
+        open.row_count = if is_last { i64::try_from(count.changed).unwrap_or(i64::MAX) } else { self.row_count };
+        if is_last || before.changed == 0 && count.changed > 0 {
+            open.save(cx).await?;
+        }
+        commit(&mut open.session).await?;
+        Ok((count, work))
+    }
+}
+
+/// The literals of the keys that a query selects.
+pub(super) async fn keys(session: &mut Session, parts: &Parts, rest: &str) -> Result<Vec<Vec<String>>, ClusterError> {
+    let rows = session.query(&format!("SELECT {} FROM {} {rest}", parts.literals(), parts.table.quoted())).await?;
+    rows.iter().map(|row| (0..parts.key.len()).map(|column| row.get(column)).collect()).collect()
+}
+
+/// The highest key of the table.
+pub(super) async fn last_key(session: &mut Session, parts: &Parts) -> Result<Option<Vec<String>>, ClusterError> {
+    Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
+}
+
+/// The last key of the next part.
+pub(super) async fn part_end(
+    session: &mut Session,
+    parts: &Parts,
+    after: Option<&[String]>,
+    last: &[String],
+    size: u64,
+) -> Result<Vec<String>, ClusterError> {
+    let rest =
+        format!("WHERE {} ORDER BY {} LIMIT 1 OFFSET {}", parts.range(None, after, last), parts.order("ASC"), size - 1);
+    Ok(keys(session, parts, &rest).await?.pop().unwrap_or_else(|| last.to_vec()))
+}

@@ -1,0 +1,346 @@
+//! Row changes of a migration, in its session on one node in service, exactly once.
+//!
+//! Each transaction writes a mark beside the journal. A run that was killed, or whose COMMIT was not answered, finds the mark
+//! or does not, and knows. A statement is sent as it is written, unless it is too large for the policy or loses against clients:
+//! then it runs in parts along the primary key, and its mark says how far it is.
+
+pub(crate) mod chunk_size;
+mod chunks;
+mod marks;
+pub(in crate::engine) mod replay;
+mod sweep;
+mod throttle;
+mod trial_run;
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+pub(crate) use marks::forget_mark;
+use marks::{Mark, Marks};
+pub(crate) use sweep::until_few;
+
+use crate::cluster::{ClusterError, Outcome, Session};
+use crate::dml::{UpdateShape, change};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::engine::apply::step::write_watch;
+use crate::engine::migrate::RowsLeft;
+use crate::engine::planner::looks_at_few;
+use crate::event::Event;
+use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
+use crate::run::{Answer, Fault};
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// How often a transaction is tried that loses against clients.
+const TRIES: u32 = 20;
+/// How often, where it could run in parts instead.
+const TRIES_WHOLE: u32 = 2;
+/// So many rows are one transaction where the plan does not say it.
+const FEW: u64 = ONE_TRANSACTION / 10;
+
+/// A client's transaction has won, by certification or under `innodb_snapshot_isolation`, or a lock was not had in time.
+fn lost(error: &ClusterError) -> bool {
+    matches!(
+        error.code(),
+        Some(server_error::CHECKREAD | server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK)
+    )
+}
+
+/// The transaction has written more rows than `wsrep_max_ws_rows` allows. Triggers count, so only the server knows how many fit.
+fn is_too_large(error: &ClusterError) -> bool {
+    error.server_message().is_some_and(|message| message.contains("wsrep_max_ws_rows"))
+}
+
+/// How many rows were changed, and how many were found.
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    changed: u64,
+    matched: u64,
+}
+
+impl Count {
+    fn add(&mut self, outcome: &Outcome) {
+        // `Rows matched: 5  Changed: 0  Warnings: 0`
+        let matched = outcome.info.strip_prefix("Rows matched: ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+        self.changed += outcome.affected_rows;
+        self.matched += matched.unwrap_or(outcome.affected_rows);
+    }
+}
+
+/// Runs the row changes of the pass, or finds that they have run.
+pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
+    if let Some(failure) = write_watch::begin(cx).await {
+        return failure;
+    }
+    let statements = cx.statements();
+    let started = Instant::now();
+    let changed = unit(cx, &statements).await;
+    cx.seconds.rows += started.elapsed().as_secs_f64();
+    match changed {
+        Ok(count) => {
+            write_watch::lower(cx).await;
+            let statement = statements.last().map_or(0, |statement| statement.index);
+            cx.report(Event::RowsFinished { statement, rows: count.changed, seconds: started.elapsed().as_secs_f64() });
+            Answer::Done
+        }
+        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
+            Answer::Failed(Fault { left_nothing: !has_begun(cx, &statements).await, ..error.into() })
+        }
+        // Whether the last transaction is there is not known; the mark shows it.
+        Err(error) => Answer::Unsure(error.to_string()),
+    }
+}
+
+/// Whether rows of the pass may have changed for good.
+async fn has_begun(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> bool {
+    let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return true };
+    let Ok(observer) = cx.nodes.writer_observer().await else { return true };
+    let is_divided = |mark: &Mark| !mark.last.is_empty();
+    marks.read(observer).await.map_or(true, |mark| mark.is_some_and(|mark| !is_divided(&mark) || mark.upto.is_some()))
+}
+
+/// Runs the statements of one transaction, in the way that fits them now.
+async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
+    let Some(first) = statements.first() else { return Ok(Count::default()) };
+    if statements.iter().any(|statement| statement.execute.is_empty()) {
+        return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
+    }
+    let marks = Marks::of(cx, first.index).await?;
+    let divisible = first.rows.as_ref().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    let mut attempt = 0;
+    let (mut open, count) = loop {
+        let mut open = MigrationSession::take(cx).await?;
+        let mark = marks.read(&mut open.session).await?;
+        let done = match (&mark, divisible) {
+            (Some(mark), _) if mark.done => Ok(Count { changed: mark.changed, matched: mark.changed }),
+            (Some(_), Some(_)) => chunks::run(cx, &mut open, &marks, first, mark).await,
+            _ if statements.iter().filter_map(|one| one.rows.as_ref()).any(RowWork::commits_itself) => {
+                as_written(cx, &mut open, &marks, statements, mark).await
+            }
+            (None, Some(rows)) if needs_parts(cx, &mut open, first, rows, attempt).await? => {
+                match trial_run::run(cx, &mut open, first).await {
+                    Ok(()) => chunks::run(cx, &mut open, &marks, first, None).await,
+                    Err(error) => Err(error),
+                }
+            }
+            _ => match transaction(cx, &mut open, &marks, statements, mark, attempt == 0).await {
+                Err(error) if lost(&error) && attempt < TRIES => {
+                    // Its variables may hold what the transaction has computed.
+                    open.session.close().await;
+                    attempt += 1;
+                    sleep(Duration::from_millis(20) * attempt).await;
+                    continue;
+                }
+                Err(error) if is_too_large(&error) && divisible.is_some() && attempt < TRIES_WHOLE => {
+                    open.session.close().await;
+                    attempt = TRIES_WHOLE;
+                    continue;
+                }
+                done => done,
+            },
+        };
+        match done {
+            Ok(count) => break (open, count),
+            Err(error) => {
+                open.session.close().await;
+                return Err(error);
+            }
+        }
+    };
+    if cx.request.values.is_some() {
+        cx.request.rows_left.set(RowsLeft {
+            values: open.values().await?,
+            changed: count.changed,
+            matched: count.matched,
+        });
+    }
+    open.put_back(cx);
+    Ok(count)
+}
+
+/// Whether a statement that can be divided has to be. The rows are looked at now, as the statements before it have left them.
+async fn needs_parts(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    statement: &PlannedStatement,
+    rows: &RowWork,
+    attempt: u32,
+) -> Result<bool, ClusterError> {
+    open.reach(cx, statement).await?;
+    let most = rows.whole_up_to.unwrap_or(FEW);
+    if attempt < TRIES_WHOLE
+        && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
+    {
+        return Ok(false);
+    }
+    let Some(why) = chunks::objection(cx, &mut open.session, statement).await? else { return Ok(true) };
+    if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
+        return Err(ClusterError::Unsupported(format!(
+            "Statement {} was not sent. It cannot run in parts, because {why}, and as one transaction it would hold the \
+             whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
+            statement.index,
+            crate::plan::LARGE_WRITE_SET
+        )));
+    }
+    Ok(false)
+}
+
+/// All statements in one transaction. `mark` is there where an earlier try has committed the statements before one that failed.
+async fn transaction(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statements: &[&PlannedStatement],
+    mark: Option<Mark>,
+    reported: bool,
+) -> Result<Count, ClusterError> {
+    let next = mark.as_ref().and_then(Mark::next_statement);
+    if let Some(next) = next {
+        open.advance(cx.plan, next, next).await?;
+    }
+    let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
+    let Some(first) = statements.first() else { return Ok(Count::default()) };
+    open.reach(cx, first).await?;
+    let is_alone = statements.len() == 1;
+    // A handler may pass over the error with which the server has ended the transaction. What follows must not commit then.
+    begin(&mut open.session, first, is_alone, "SET SESSION autocommit = 0").await?;
+    if mark.is_none() {
+        marks.begin(&mut open.session, None).await?;
+    }
+    let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
+    for statement in &statements {
+        let done = async {
+            open.reach(cx, statement).await?;
+            if reported {
+                report_started(cx, open.session.node(), statement);
+            }
+            if let Some(sql) = locking(cx, statement).filter(|_| is_alone) {
+                lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
+            }
+            open.execute(&statement.execute, looks_back(statement)).await
+        };
+        let is_explicit = statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some());
+        match done.await {
+            Ok(outcome) => count.add(&outcome),
+            // A server would have committed the statements before it. Where these are all that the run has done, it leaves nothing.
+            Err(error)
+                if error.code().is_some()
+                    && !lost(&error)
+                    && !is_explicit
+                    && cx.pass > 0
+                    && statement.index > first.index =>
+            {
+                let next = [statement.index.to_string()];
+                marks.advance(&mut open.session, upto.as_deref(), Some(&next), count.changed, false).await?;
+                open.save(cx).await?;
+                commit(&mut open.session).await?;
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
+    open.save(cx).await?;
+    commit(&mut open.session).await?;
+    open.session.query("SET SESSION autocommit = 1").await?;
+    Ok(count)
+}
+
+/// A procedure whose statements commit one by one. No mark can commit with them, so it is never begun twice.
+async fn as_written(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statements: &[&PlannedStatement],
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let mut count = Count::default();
+    for (at, statement) in statements.iter().enumerate() {
+        if mark.is_some() {
+            return Err(ClusterError::Unsupported(format!(
+                "Statement {} commits its rows bit by bit, and has stopped half-way. To begin it again could change rows \
+                 twice. Check its rows, end the run with `schema abort`, and apply what is missing.",
+                statement.index
+            )));
+        }
+        open.reach(cx, statement).await?;
+        if at == 0 {
+            marks.begin(&mut open.session, None).await?;
+            if statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some()) {
+                open.session.query("START TRANSACTION").await?;
+            }
+        }
+        report_started(cx, open.session.node(), statement);
+        count.add(&open.execute(&statement.execute, looks_back(statement)).await?);
+    }
+    commit(&mut open.session).await?;
+    open.save(cx).await?;
+    marks.advance(&mut open.session, None, None, count.changed, true).await?;
+    Ok(count)
+}
+
+/// Fills a shadow column, in parts and in a session of its own. The rows that it changed, those of earlier tries included.
+pub(crate) async fn in_parts(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+    let marks = Marks::of(cx, statement.index).await?;
+    let mut open = MigrationSession::beside(cx, statement).await?;
+    let mark = marks.read(&mut open.session).await?;
+    let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
+    open.session.close().await;
+    Ok(count?.changed)
+}
+
+fn looks_back(statement: &PlannedStatement) -> bool {
+    statement.rows.as_ref().is_some_and(|rows| rows.needs_session)
+}
+
+fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement) {
+    let sql = without_secrets(&statement.execute).into_owned();
+    cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
+}
+
+/// Begins a transaction with `start`. A statement that is alone in it locks no row that it only reads, and no gap between rows, unless
+/// the migration asks for an isolation level. Clients on other nodes would end it for these again and again, and their INSERTs would wait.
+async fn begin(
+    session: &mut Session,
+    statement: &PlannedStatement,
+    is_alone: bool,
+    start: &str,
+) -> Result<(), ClusterError> {
+    let own_isolation = statement.rows.as_ref().is_some_and(|rows| rows.own_isolation);
+    let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
+    session.query_all(&format!("{level}{start}")).await.map(drop)
+}
+
+/// A query over the rows of an UPDATE that ON UPDATE stamps. The stamp is the time at which the statement began. So the rows are locked
+/// first: else one that a client changes meanwhile would get an earlier stamp than it has.
+fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
+    statement.rows.as_ref()?.parts.as_ref().filter(|parts| parts.stamps)?;
+    let (sql, dialect) = (&statement.execute, cx.plan.dialect());
+    Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
+}
+
+async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
+    match session.execute(sql, None).await {
+        // What is wrong with the condition, the statement itself will say.
+        Err(error) if error.code().is_some() && !lost(&error) => Ok(()),
+        locked => locked.map(drop),
+    }
+}
+
+/// A trigger or a function may have switched replication off: then the rows must not stay on this node.
+async fn commit(session: &mut Session) -> Result<(), ClusterError> {
+    if session.query("SELECT @@SESSION.wsrep_on").await?.scalar::<bool>()? == Some(true) {
+        return session.query("COMMIT").await.map(drop);
+    }
+    session.query("ROLLBACK").await?;
+    Err(ClusterError::Server {
+        node: session.node().to_owned(),
+        code: 0,
+        sqlstate: String::new(),
+        message: "the statement, a trigger or a function has switched wsrep_on off, so its rows would not replicate"
+            .to_owned(),
+        grant: None,
+    })
+}

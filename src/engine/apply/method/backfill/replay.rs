@@ -1,0 +1,82 @@
+//! A backfill, replayed on the rows whose keys the triggers of a watch have recorded. No other row is written.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::chunks::keys;
+use super::throttle::wait_for_room;
+use super::{TRIES, begin, commit, is_too_large, lost};
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS, Watch};
+use crate::sql::quote_name;
+
+/// How many records one transaction takes.
+const BATCH: usize = 100;
+
+/// Replays the backfill of a watch on what is recorded so far. How many writes that were; without a backfill they are only counted.
+pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
+    let records = format!("{}.{WRITTEN_KEYS} WHERE watch = '{}'", cx.run.writer.database(), watch.name);
+    let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*) FROM {records}");
+    let count: u64 = cx.nodes.writer_observer().await?.query(&sql).await?.scalar()?.unwrap_or(0);
+    let replay = watch.replay.as_ref().filter(|_| count > 0);
+    let Some((replay, statement)) = replay.and_then(|replay| Some((replay, cx.plan.statement(replay.statement)?)))
+    else {
+        return Ok(count);
+    };
+    if replay.updates.iter().any(|update| update.sql.is_empty()) {
+        return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
+    }
+    let mut open = MigrationSession::beside(cx, statement).await?;
+    let (mut done, mut attempt, mut looked) = (0, 0, Instant::now());
+    let ended = loop {
+        // A large batch may lose against the clients each time.
+        let size = (BATCH >> attempt.min(6)).max(1);
+        match batch(&mut open, (replay, statement), &records, size).await {
+            Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
+            Ok(taken) => (done, attempt) = (done + taken, 0),
+            Err(error) if (lost(&error) || is_too_large(&error)) && attempt < TRIES => {
+                open.session.query("ROLLBACK").await?;
+                attempt += 1;
+                sleep(Duration::from_millis(10) * attempt).await;
+            }
+            Err(error) => break Err(error),
+        }
+        wait_for_room(&mut cx.nodes, &mut looked).await;
+    };
+    open.session.close().await;
+    ended
+}
+
+/// Takes some records and replays the backfill on their rows, in one transaction. How many it took.
+async fn batch(
+    open: &mut MigrationSession,
+    (replay, statement): (&Replay, &PlannedStatement),
+    records: &str,
+    size: usize,
+) -> Result<u64, ClusterError> {
+    let rows = open.session.query(&format!("SELECT id, row_key FROM {records} ORDER BY id LIMIT {size}")).await?;
+    let (mut ids, mut written) = (Vec::new(), Vec::new());
+    for row in rows.iter() {
+        ids.push(row.get::<u64>(0)?.to_string());
+        let key = serde_json::from_str::<Vec<String>>(&row.get::<String>(1)?);
+        written
+            .push(key.map_err(|error| ClusterError::Unsupported(format!("A recorded key cannot be read: {error}.")))?);
+    }
+    let Some(parts) = replay.updates.first().map(|update| &update.parts).filter(|_| !ids.is_empty()) else {
+        return Ok(0);
+    };
+    begin(&mut open.session, statement, true, "START TRANSACTION").await?;
+    let is_null =
+        replay.where_null.as_ref().map_or_else(String::new, |column| format!(" AND {} IS NULL", quote_name(column)));
+    let there =
+        keys(&mut open.session, parts, &format!("WHERE {}{is_null} FOR UPDATE", parts.one_of(None, &written))).await?;
+    for update in replay.updates.iter().filter(|_| !there.is_empty()) {
+        open.execute(&update.parts.statement_on(&update.sql, &there), false).await?;
+    }
+    open.session.query(&format!("DELETE FROM {records} AND id IN ({})", ids.join(", "))).await?;
+    commit(&mut open.session).await?;
+    Ok(ids.len() as u64)
+}

@@ -1,0 +1,71 @@
+//! Before a statement runs in parts, each part is tried and rolled back.
+//!
+//! A server takes a whole statement back when one row does not fit. Parts that have committed cannot be taken back, so such a row is
+//! looked for first. Nothing of this reaches another node.
+
+use super::chunk_size::Pace;
+use super::chunks::{last_key, part_end};
+use super::{begin, looks_back};
+use crate::cluster::ClusterError;
+use crate::dml::{Verb, change};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::MigrationSession;
+use crate::engine::scratch::database::server_only;
+use crate::plan::PlannedStatement;
+use crate::sql::tokens;
+
+/// Errors that a row has by itself, whatever the parts before it did: NULL, range, length, conversion, a check, a subquery with several
+/// rows, a foreign key to another table. A duplicate is none of them: an earlier part may have made room.
+const OF_ONE_ROW: [u16; 14] = [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
+
+/// Fails with the error of the first row that does not fit.
+pub(super) async fn run(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    statement: &PlannedStatement,
+) -> Result<(), ClusterError> {
+    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(()) };
+    if !leaves_no_trace(cx, statement).await? {
+        return Ok(());
+    }
+    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
+    let (mut upto, mut pace, row_count) = (None::<Vec<String>>, Pace::new(), open.row_count);
+    while upto.as_ref() != Some(&last) {
+        cx.run
+            .reporter
+            .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
+        let end = part_end(&mut open.session, parts, upto.as_deref(), &last, pace.size()).await?;
+        begin(&mut open.session, statement, true, "START TRANSACTION").await?;
+        let began = std::time::Instant::now();
+        let tried =
+            open.execute(&parts.statement(&statement.execute, upto.as_deref(), &end), looks_back(statement)).await;
+        pace.took(began.elapsed());
+        open.row_count = row_count;
+        // It reports it when a client's write has ended the transaction first.
+        server_only(open.session.query("ROLLBACK").await)?;
+        match tried {
+            Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
+            Err(error) if super::is_too_large(&error) && pace.size() > 1 => pace.too_large(),
+            _ => upto = Some(end),
+        }
+    }
+    Ok(())
+}
+
+/// Whether a rollback takes back all that the statement does, and its parts fail or succeed each by itself. Numbers of a sequence and of
+/// AUTO_INCREMENT are not given back, and a trigger may draw them. A foreign key into its own table ties rows of several parts.
+async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<bool, ClusterError> {
+    const TRACES: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
+                          LOCATE(?, trigger_name) <> 1 UNION SELECT 1 FROM information_schema.referential_constraints WHERE \
+                          constraint_schema = ? AND table_name = ? AND referenced_table_name = table_name UNION SELECT 1 FROM \
+                          information_schema.columns WHERE table_schema = ? AND table_name = ? AND (? AND extra LIKE \
+                          '%auto_increment%' OR column_default LIKE '%nextval(%')";
+    let (sql, dialect) = (&statement.execute, cx.plan.dialect());
+    let (Some(table), Some(change)) = (statement.table(), change(sql, dialect)) else { return Ok(false) };
+    if tokens(sql, dialect).iter().any(|token| token.is_any(sql, &["NEXT", "NEXTVAL"])) {
+        return Ok(false);
+    }
+    let (database, name, adds) = (&table.database, &table.table, matches!(change.verb, Verb::Insert | Verb::Replace));
+    let values = (database, name, crate::plan::GUARD_PREFIX, database, name, database, name, adds);
+    Ok(cx.nodes.writer_observer().await?.query_with(TRACES, values).await?.is_empty())
+}

@@ -1,0 +1,437 @@
+//! PT-OSC: Percona Toolkit's tool fills a second table, this program looks whether it is whole,
+//! swaps the two in one TOI statement, and clears away.
+//!
+//! The tool is never let near the table's own name, so a tool that lost its master can do no harm: all that it leaves
+//! is a second table and triggers, and `tidy` removes those. When it is interrupted it leaves them by itself as well
+//! (its source: "Not dropping triggers because the tool was interrupted").
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::toi;
+use super::value_proof::{ask_all_rows, not_begun, rows_in_the_way};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::ddl::model::{Settings, Table};
+use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::session::connection::NOT_KEPT;
+use crate::engine::apply::step::{binlog, triggers};
+use crate::engine::runtime::pt_osc::leftovers::{Names, Traces, traces};
+use crate::engine::runtime::pt_osc::process::{Output, Tool};
+use crate::engine::runtime::pt_osc::tool_version;
+use crate::event::Event;
+use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode, shell_word};
+use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// How often it is looked whether the tool has logged in.
+const LOOK: Duration = Duration::from_millis(100);
+/// The tool waits for a quieter moment when more threads run than this, or twice as many as at its start.
+const BUSY_THREADS: u64 = 25;
+/// The most rows of a chunk where the server limits write sets: the default of the tool.
+const LIMITED_CHUNK: u64 = 1_000;
+/// Under load, CREATE TRIGGER can fail with a syntax error in the sound trigger that was made just before (seen on 10.11.19).
+const TRIGGER_MISREAD: &str = "has an error in its body";
+/// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
+const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
+
+/// The driver of PT-OSC, for one statement.
+pub(crate) struct PtOsc<'a> {
+    /// The statement's index in the plan.
+    statement: usize,
+    copy: &'a TableCopy,
+    names: Names,
+}
+
+impl<'a> PtOsc<'a> {
+    /// `None` where the pass has another method.
+    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
+        let statement = cx.statement(0)?;
+        let copy = statement.copy.as_ref()?;
+        Some(Self { statement: statement.index, copy, names: Names::of(cx.run.id(), copy) })
+    }
+
+    /// Has the tool fill the second table, and looks whether it is whole.
+    pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
+        let &Self { statement, copy, ref names } = self;
+        if copy.alter.is_empty() {
+            return Answer::Failed(failed(NOT_KEPT));
+        }
+        if let Err(why) = tool_version().await {
+            return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
+        }
+        let source = match Source::look(cx, copy, names).await {
+            Ok(source) => source,
+            Err(fault) => return Answer::Failed(fault),
+        };
+        // The last node is the writer: there a row that both the tool and the application want is waited for. On any
+        // other node the later one of the two would fail at certification.
+        let node = cx.nodes.len() - 1;
+        let started = Instant::now();
+        let mut copied = run_tool(cx, node, statement, copy, names, &source).await;
+        if copied.as_ref().is_err_and(|fault| fault.text.contains(TRIGGER_MISREAD))
+            && matches!(self.tidy(cx).await, Answer::Done)
+        {
+            cx.hint(format!("The server has misread a trigger of {COPY_TOOL}. The copy begins once more."));
+            copied = run_tool(cx, node, statement, copy, names, &source).await;
+        }
+        let seconds = started.elapsed().as_secs_f64();
+        cx.seconds.ddl += seconds;
+        let error = copied.as_ref().err().map(|fault| fault.text.clone());
+        let name = cx.name(node);
+        cx.report(Event::DdlFinished { node: name, statement, seconds, error, affected_rows: 0, copy: true });
+        if let Err(fault) = copied {
+            return Answer::Failed(fault);
+        }
+        whole(cx, node, copy, names, &source).await.map_or_else(Answer::Failed, |()| Answer::Done)
+    }
+
+    /// Swaps the table and its copy everywhere. A swap that has happened already is done.
+    pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
+        let &Self { statement, ref names, .. } = self;
+        let there = async {
+            let observer = cx.nodes.writer_observer().await?;
+            // The copy was made through another node, and may still be on its way.
+            observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+            traces(observer, names).await
+        };
+        match there.await {
+            Err(error) => return Answer::Failed(error.into()),
+            Ok(there) if there.swapped() => return Answer::Done,
+            Ok(there) if !there.new || there.old || there.triggers.len() != 3 => {
+                return Answer::Failed(failed(format!("{} has changed since it was checked.", names.new)));
+            }
+            Ok(_) => {}
+        }
+        // A table without statistics is read by the wrong key until the server has counted.
+        toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
+    }
+
+    /// Whether the table was swapped on a node, for a survey.
+    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+        let names = &self.names;
+        Ok(traces(cx.observer(node).await?, names).await?.swapped())
+    }
+
+    /// What of a copy is still there, in words; `None` when nothing is.
+    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        let names = &self.names;
+        let left = all_traces(&mut cx.nodes, names).await?;
+        let node = left.iter().position(|it| !it.none());
+        Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", cx.name(node))))
+    }
+
+    /// Removes what a copy has left, and sees that nothing is.
+    pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
+        let names = &self.names;
+        match try_tidy(cx, names).await {
+            Ok(Ok(())) => Answer::Done,
+            Ok(Err(fault)) => Answer::Failed(fault),
+            Err(error) => Answer::Failed(failed_by(
+                &error,
+                format!(
+                    "The triggers and tables of the copy could not be removed: {error} By hand, once no session of \
+                     {COPY_TOOL} is there: drop the triggers on {} that write to {new}, then DROP TABLE IF EXISTS \
+                     {new}, {old}.",
+                    names.full(&names.table),
+                    new = names.full(&names.new),
+                    old = names.full(&names.old)
+                ),
+            )),
+        }
+    }
+}
+
+/// The table as the copy finds it, and what of the migration's session holds for the copy.
+struct Source {
+    before: Arc<Table>,
+    after: Arc<Table>,
+    settings: Settings,
+    sql_mode: String,
+    foreign_key_checks: u16,
+}
+
+impl Source {
+    /// Looks at the table and the session. An error also where they do not allow a copy.
+    async fn look(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
+        let (_, _, before) = cx.text(0, Direction::Forward).ok_or_else(|| failed(NOT_KEPT))?;
+        let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
+        let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;
+        let (sql_mode, foreign_key_checks): (String, u16) = (row.get(0)?, row.get(1)?);
+        if let Some(why) = against_mode(&sql_mode) {
+            return Err(Fault::new(FaultKind::Refused, why));
+        }
+        let observer = cx.nodes.writer_observer().await?;
+        let mut settings = Settings::of(observer.version()?);
+        settings.dialect = settings.dialect.with_sql_mode(&sql_mode);
+        let tables = copy.tables(&definition(observer, &names.full(&names.table)).await?, &settings);
+        let (before, after) =
+            tables.ok_or_else(|| failed(format!("The definition of {} could not be read.", names.table)))?;
+        let source = Self { before, after, settings, sql_mode, foreign_key_checks };
+        let found = rows_in_the_way(cx, &source.session(), &source.values().irregular()).await?;
+        found.map_or(Ok(source), |text| Err(not_begun(&text)))
+    }
+
+    fn values(&self) -> Values<'_> {
+        Values { before: &self.before, after: &self.after }
+    }
+
+    /// What goes before a question to the rows.
+    fn session(&self) -> String {
+        format!("; SET SESSION sql_mode = '{}'", self.sql_mode)
+    }
+
+    /// The variables of the tool's session.
+    fn variables(&self) -> Vec<String> {
+        // A 0 in a column with AUTO_INCREMENT stays 0.
+        let mode = format!("NO_AUTO_VALUE_ON_ZERO,{}", self.sql_mode);
+        let mut variables = vec![
+            format!("sql_mode='{}'", mode.trim_end_matches(',')),
+            format!("foreign_key_checks={}", self.foreign_key_checks),
+        ];
+        variables.extend(self.values().needs_utc().then(|| "time_zone='+00:00'".to_owned()));
+        variables
+    }
+}
+
+async fn run_tool(
+    cx: &mut Context<'_>,
+    node: usize,
+    statement: usize,
+    copy: &TableCopy,
+    names: &Names,
+    source: &Source,
+) -> Result<(), Fault> {
+    let (load, encrypted) = surroundings(cx, node).await?;
+    let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
+    let mut arguments = copy.arguments(&names.new, load, &source.variables());
+    arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
+    let most = cx.observer(node).await?.query("SELECT @@GLOBAL.wsrep_max_ws_rows").await?.scalar::<u64>()?;
+    if let Some(most) = most.filter(|most| *most > 0) {
+        // A size of its own ends the tool's search for one. The estimate of a chunk's rows may be half of the truth.
+        arguments.push(format!("--chunk-size={}", (most / 2).clamp(1, LIMITED_CHUNK)));
+    }
+    let dsn = format!("D={},t={}", copy.database, copy.table);
+    let mut tool = Tool::start(&arguments, &dsn, &login, source.values())
+        .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
+    drop(login);
+    let name = cx.name(node);
+    let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
+    let sql = without_secrets(&format!("{COPY_TOOL} {} {dsn}", words.join(" "))).into_owned();
+    cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
+    let started = Instant::now();
+    let mut registered = false;
+    let mut look = Instant::now() + LOOK;
+    loop {
+        tokio::select! {
+            biased;
+            said = tool.next() => match said {
+                None => break,
+                Some(Output::Copied(percent)) => {
+                    let (state, seconds) = ("copying rows".to_owned(), started.elapsed().as_secs_f64());
+                    cx.report(Event::DdlProgress { node: name.clone(), statement, state, stage: [1, 1], percent, seconds });
+                }
+                Some(Output::Pauses(text)) => cx.run.reporter.waiting(&text),
+                Some(Output::Line(_)) => {}
+            },
+            () = sleep_until(look), if !registered => {
+                look = Instant::now() + LOOK;
+                let observer = cx.observer(node).await?;
+                // Both sessions are there: it needs to log in no more.
+                if traces(observer, names).await?.sessions.len() >= 2 {
+                    registered = true;
+                    tool.forget_login().map_err(|error| failed(error.to_string()))?;
+                }
+            }
+        }
+    }
+    tool.end().await.map_err(|error| failed(error.to_string()))
+}
+
+/// How many threads may run on the node before the tool waits, and whether our session with it is encrypted.
+async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), ClusterError> {
+    let observer = cx.observer(node).await?;
+    let sets = observer
+        .query_all(
+            "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'THREADS_RUNNING'; \
+             SELECT VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'SSL_CIPHER'",
+        )
+        .await?;
+    let running = sets.first().map(|rows| rows.scalar::<u64>()).transpose()?.flatten().unwrap_or(0);
+    let cipher = sets.get(1).map(|rows| rows.scalar::<String>()).transpose()?.flatten().unwrap_or_default();
+    Ok((BUSY_THREADS.max(running * 2), !cipher.is_empty()))
+}
+
+/// Looks whether the copy is whole: its triggers are there, its definition is the planned one, no row of the table is
+/// one that the copy would have left out or cut, and in one snapshot each of its columns holds what ALTER TABLE would store.
+async fn whole(
+    cx: &mut Context<'_>,
+    node: usize,
+    copy: &TableCopy,
+    names: &Names,
+    source: &Source,
+) -> Result<(), Fault> {
+    let observer = cx.observer(node).await?;
+    let there = traces(observer, names).await?;
+    if !there.new || there.triggers.len() != 3 {
+        return Err(failed(format!(
+            "{COPY_TOOL} reported success, but {} or one of its three triggers is missing.",
+            names.new
+        )));
+    }
+    let table = definition(cx.observer(node).await?, &names.full(&names.table)).await?;
+    let made = definition(cx.observer(node).await?, &names.full(&names.new)).await?;
+    if let Some(why) = copy.misfit(&table, &made, &source.settings) {
+        return Err(failed(format!("The copy differs from the plan: {why}.")));
+    }
+    let session = source.session();
+    for guard in &copy.guards {
+        if !ask_all_rows(cx, &session, guard).await?.is_empty() {
+            return Err(failed(format!(
+                "A row was written that does not fit the copy. The query that found it: {guard}"
+            )));
+        }
+    }
+    let checks = [source.values().irregular(), source.values().cut(&names.new)].concat();
+    if let Some(text) = rows_in_the_way(cx, &session, &checks).await? {
+        return Err(failed(text));
+    }
+    let (checksums, columns) = source.values().checksums(&names.full(&names.table), &names.full(&names.new));
+    let sums = ask_all_rows(cx, &session, &checksums).await?;
+    let pair = |at: usize| sums.iter().map(|row| row.get::<Option<String>>(at)).collect::<Result<Vec<_>, _>>();
+    let (Some(Some(table)), Some(Some(made))) = (pair(1)?.first().cloned(), pair(1)?.get(1).cloned()) else {
+        return Err(failed("The rows of the copy could not be counted."));
+    };
+    if table != made {
+        return Err(failed(format!("The copy has {made} rows and the table {table}: some would be lost.")));
+    }
+    let mut differing = Vec::new();
+    for (at, column) in columns.into_iter().enumerate() {
+        let sums = pair(at + 2)?;
+        if sums.first() != sums.last() {
+            differing.push(format!("`{column}`"));
+        }
+    }
+    if differing.is_empty() {
+        return Ok(());
+    }
+    Err(failed(format!(
+        "The copy holds other values of {} than ALTER TABLE would store. The table was not swapped.",
+        differing.join(", ")
+    )))
+}
+
+async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
+    let left = end_sessions(cx, names).await?;
+    if left.iter().any(|it| it.old) && left.iter().any(|it| it.new) {
+        // Never drop either while it is not certain which of them is the table.
+        return Ok(Err(Fault::new(
+            FaultKind::Unknown,
+            format!("Both {} and {} exist. Check on every node which of them is the table.", names.new, names.old),
+        )));
+    }
+    // The triggers go first: without the table that they write to, every write of the application would fail.
+    let mut dropped = drop_triggers(cx, names, &left).await?;
+    if left.iter().any(|it| it.new) {
+        log_dropped_triggers(cx, names).await?;
+    }
+    let mut drops: Vec<String> = Vec::new();
+    if left.iter().any(|it| it.new) {
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.new)));
+    }
+    if left.iter().any(|it| it.old) {
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.old)));
+    }
+    if !drops.is_empty() {
+        let mut session = toi::session(cx, "").await?;
+        for drop in &drops {
+            session.execute(drop, None).await?;
+        }
+        session.close().await;
+    }
+    dropped.append(&mut drops);
+    if !dropped.is_empty() {
+        cx.hint(format!("Cleared away: {}.", dropped.join("; ")));
+    }
+    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    while all_traces(&mut cx.nodes, names).await?.iter().any(|it| !it.none()) {
+        if Instant::now() > deadline {
+            return Err(ClusterError::Unsupported("it is still there on some node.".to_owned()));
+        }
+        sleep(LOOK).await;
+    }
+    Ok(Ok(()))
+}
+
+/// The tool has made its triggers in TOI, so replicas have them. After a swap they go with the old table; else this removes them.
+async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(), ClusterError> {
+    let all = cx.statement(0).and_then(|statement| statement.copy.as_ref()).map(TableCopy::triggers);
+    let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
+    for trigger in all.iter().flatten() {
+        // One of that name that is still there is somebody else's.
+        if triggers::table_of(&mut cx.nodes, writer, &names.database, trigger).await?.is_none() {
+            gone.push((names.database.as_str(), trigger.as_str()));
+        }
+    }
+    binlog::log_dropped(cx, &gone).await
+}
+
+/// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER
+/// IF EXISTS reaches no other node (seen on 10.11.19).
+async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> Result<Vec<String>, ClusterError> {
+    let mut dropped: Vec<String> = Vec::new();
+    for (node, it) in left.iter().enumerate() {
+        for trigger in &it.triggers {
+            let drop = format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(&names.database), quote_name(trigger));
+            triggers::drop_trigger(&mut cx.nodes, node, &names.database, trigger, None).await?;
+            if !dropped.contains(&drop) {
+                dropped.push(drop);
+            }
+        }
+    }
+    Ok(dropped)
+}
+
+/// Ends the tool's sessions on every node, and waits until none is left. A tool whose process is dead may still have a
+/// chunk running, and one whose process lives on another host ends with its sessions.
+async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>, ClusterError> {
+    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    let mut denied = None;
+    loop {
+        let left = all_traces(&mut cx.nodes, names).await?;
+        if left.iter().all(|it| it.sessions.is_empty()) {
+            return Ok(left);
+        }
+        if Instant::now() > deadline {
+            let text = format!("A session of {COPY_TOOL} does not end.");
+            return Err(denied.unwrap_or(ClusterError::Unsupported(text)));
+        }
+        for (node, it) in left.iter().enumerate() {
+            for thread in &it.sessions {
+                match cx.nodes.connector.kill_connection(&cx.nodes.all[node], *thread).await {
+                    // Also one that is in the middle of a statement in TOI.
+                    Err(error) if error.code() == Some(server_error::KILL_DENIED_ERROR) => denied = Some(error),
+                    other => other?,
+                }
+            }
+        }
+        sleep(LOOK).await;
+    }
+}
+
+async fn all_traces(nodes: &mut Nodes, names: &Names) -> Result<Vec<Traces>, ClusterError> {
+    let mut all = Vec::new();
+    for node in 0..nodes.len() {
+        all.push(traces(nodes.observer(node).await?, names).await?);
+    }
+    Ok(all)
+}
+
+async fn definition(session: &mut Session, table: &str) -> Result<String, ClusterError> {
+    let rows = session.query(&format!("SHOW CREATE TABLE {table}")).await?;
+    let shape = || ClusterError::Shape { node: session.node().to_owned(), what: "no definition".to_owned() };
+    rows.first().ok_or_else(shape)?.get(1)
+}

@@ -1,0 +1,556 @@
+//! RSU: the statement on one node is held at a gate, proven, and let go. `turn` has what comes before and after.
+//!
+//! The gate is a transaction of ours that has read the table and wrote nothing. Its metadata lock lets the node's
+//! appliers work, and holds the DDL up exactly where it waits for the lock: after RSU began or failed to begin, and
+//! before it has changed anything. There the proof takes its time, and a statement that is not in RSU is ended with
+//! nothing done, however quick it would have been.
+
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
+use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::session::connection::NOT_KEPT;
+use crate::engine::apply::step::turn::Turns;
+use crate::engine::apply::step::{binlog, guards};
+use crate::engine::runtime::node_state::{Provider, provider};
+use crate::engine::runtime::signals::Stop;
+use crate::event::Event;
+use crate::plan::facts::TableName;
+use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG, PlannedStatement};
+use crate::run::{Answer, Begun, Direction};
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
+const LOCK_WAIT_SECONDS: u64 = 5;
+/// How long a statement may take to get to the gate, or to show that it runs.
+const BEGIN_WITHIN: Duration = Duration::from_secs(10);
+/// How often the proof looks.
+const PROOF_POLL: Duration = Duration::from_millis(2);
+/// How often progress is reported.
+const PROGRESS: Duration = Duration::from_millis(500);
+
+/// What one look at a held statement shows.
+enum Held {
+    /// It waits for the gate's lock.
+    AtTheGate,
+    /// It does something else.
+    Working,
+    /// It is not there yet, or not any more.
+    Absent,
+}
+
+/// The driver of RSU.
+#[derive(Default)]
+pub(crate) struct Rsu {
+    flight: Option<Flight>,
+    /// How often the statement was begun in vain.
+    attempts: u32,
+    /// The thread of the statement for which waiting clients were reported.
+    waiters_reported: Option<u32>,
+}
+
+/// A statement that was sent in RSU.
+struct Flight {
+    node: Node,
+    thread: u32,
+    statement: usize,
+    direction: Direction,
+    sql: String,
+    work: JoinHandle<(Session, Result<Outcome, ClusterError>)>,
+    gate: Option<Session>,
+}
+
+impl Rsu {
+    /// The node and the thread of the statement that is held or runs.
+    pub(crate) fn running(&self) -> Option<(Node, u32)> {
+        self.flight.as_ref().map(|flight| (flight.node.clone(), flight.thread))
+    }
+
+    /// Sends the statement, and proves that RSU began while the gate holds it.
+    pub(crate) async fn begin(
+        &mut self,
+        cx: &mut Context<'_>,
+        turns: &mut Turns,
+        node: usize,
+        place: usize,
+        direction: Direction,
+        stop: &Stop,
+    ) -> Answer {
+        let started = Instant::now();
+        // One whose kill was not heard: the survey has seen that nothing runs any more.
+        self.flight = None;
+        let begun = match turns.came_back(cx, node, direction, stop).await {
+            Err(fault) => return Answer::Failed(fault),
+            Ok(Some(text)) => Ok(Begun::Stopped(failed(text))),
+            Ok(None) => self.try_begin(cx, node, place, direction).await,
+        };
+        cx.seconds.prove += started.elapsed().as_secs_f64();
+        match begun {
+            Ok(Begun::Proven) => {
+                self.attempts = 0;
+                Answer::Begun(Begun::Proven)
+            }
+            Ok(begun) => {
+                if let Begun::Stopped(fault) = &begun {
+                    let statement = cx.statement(place).map_or(0, |statement| statement.index);
+                    cx.report(Event::Retry { node: cx.name(node), statement, text: fault.text.clone() });
+                    self.attempts += 1;
+                    // Commits that were in flight are over by then.
+                    sleep(Duration::from_millis(100)).await;
+                }
+                Answer::Begun(begun)
+            }
+            // What was sent and could not be watched may be anywhere. A node that has lost the others for a moment gets it again.
+            Err(error) if error.outcome_unknown() || error.is_not_ready() || self.flight.is_some() => {
+                Answer::Unsure(error.to_string())
+            }
+            Err(error) => Answer::Failed(error.into()),
+        }
+    }
+
+    async fn try_begin(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: usize,
+        place: usize,
+        direction: Direction,
+    ) -> Result<Begun, ClusterError> {
+        let Some((index, sql, before_it)) = cx.text(place, direction) else {
+            return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
+        };
+        if direction == Direction::Back {
+            guards::unshield(cx, node).await?;
+        }
+        let table = cx.statement(place).and_then(PlannedStatement::table);
+        let before = cx.nodes.provider(node).await?;
+        let mut session = dedicated(cx, node, place, &before_it).await?;
+        let gate = gate(cx, node, table.as_ref()).await?;
+        let gated = gate.is_some();
+        let thread = session.thread_id();
+        let at = cx.nodes.all[node].clone();
+        let text = sql.clone();
+        let work = tokio::spawn(async move {
+            let outcome = session.execute(&text, None).await;
+            (session, outcome)
+        });
+        self.flight = Some(Flight { node: at, thread, statement: index, direction, sql, work, gate });
+        let started = Instant::now();
+        let mut absent = 0;
+        loop {
+            if self.flight.as_ref().is_some_and(|flight| flight.work.is_finished()) {
+                return self.ended_early(cx, node, index, gated).await;
+            }
+            let (held, now) = proof_look(cx, node, thread).await?;
+            let raised = now.desync_count > before.desync_count;
+            match held {
+                Held::AtTheGate | Held::Working if raised => {
+                    // Frozen, if the provider is paused: nothing can commit on this node.
+                    sleep(PROOF_POLL).await;
+                    let (_, again) = proof_look(cx, node, thread).await?;
+                    if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
+                        cx.report(Event::RsuProven {
+                            node: cx.name(node),
+                            statement: index,
+                            desync_count: [before.desync_count, again.desync_count],
+                            last_committed: again.last_committed,
+                            attempt: self.attempts + 1,
+                            gated,
+                        });
+                        return Ok(Begun::Proven);
+                    }
+                }
+                // It has passed the place where RSU begins, and RSU is not there.
+                Held::AtTheGate => {
+                    let why = format!(
+                        "RSU did not begin on node {}: the statement waits at the gate and wsrep_desync_count is still \
+                         {}. It was stopped before it changed anything.",
+                        cx.name(node),
+                        now.desync_count
+                    );
+                    return self.end_flight(cx, why).await;
+                }
+                Held::Absent => absent += 1,
+                Held::Working => {}
+            }
+            if started.elapsed() > BEGIN_WITHIN || absent > 2000 {
+                let why = format!(
+                    "The statement on node {} did not start to work within {} s and was stopped.",
+                    cx.name(node),
+                    BEGIN_WITHIN.as_secs()
+                );
+                return self.end_flight(cx, why).await;
+            }
+            sleep(PROOF_POLL).await;
+        }
+    }
+
+    /// The statement ended before it was proven: an error, or nothing held it.
+    async fn ended_early(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: usize,
+        index: usize,
+        gated: bool,
+    ) -> Result<Begun, ClusterError> {
+        let Some(flight) = self.flight.take() else { return Ok(Begun::Stopped(failed("It is gone."))) };
+        let outcome = finish(flight).await;
+        match outcome {
+            Ok(done) => {
+                let why = if gated {
+                    // Every change needs the lock that the gate does not give.
+                    "it found nothing to change"
+                } else {
+                    "it changes no table that a gate could lock"
+                };
+                let name = cx.name(node);
+                cx.hint(format!("Statement {index} finished on {name} before RSU could be proven: {why}."));
+                cx.report(Event::DdlFinished {
+                    node: name,
+                    statement: index,
+                    seconds: 0.0,
+                    error: None,
+                    affected_rows: done.affected_rows,
+                    copy: false,
+                });
+                Ok(Begun::Ended)
+            }
+            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
+                let text = format!("On node {}, something holds the table: {error}", cx.name(node));
+                Ok(Begun::Stopped(failed_by(&error, text)))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Ends a held statement. The gate is opened only when it is gone.
+    async fn end_flight(&mut self, cx: &Context<'_>, why: String) -> Result<Begun, ClusterError> {
+        let Some(flight) = self.flight.take() else { return Ok(Begun::Stopped(failed(why))) };
+        if let Err(error) = cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
+            return Err(self.still_held(flight, &error));
+        }
+        match finish(flight).await {
+            Err(ClusterError::Interrupted { node, why }) => Err(ClusterError::Interrupted { node, why }),
+            Err(_) => Ok(Begun::Stopped(failed(why))),
+            // The kill came too late.
+            Ok(_) => Ok(Begun::Ended),
+        }
+    }
+
+    /// A held statement could not be ended. Its gate stays shut: it gives up by itself when its wait for the lock is over,
+    /// and a survey sees that.
+    fn still_held(&mut self, flight: Flight, error: &ClusterError) -> ClusterError {
+        let node = flight.node.name.clone();
+        self.flight = Some(flight);
+        ClusterError::Interrupted { node, why: format!("the statement that is held there could not be ended: {error}") }
+    }
+
+    /// Opens the gate and waits for the end. `stop` is asked when the statement was killed on purpose.
+    pub(crate) async fn release(
+        &mut self,
+        cx: &mut Context<'_>,
+        turns: &mut Turns,
+        node: usize,
+        stop: &Stop,
+    ) -> Answer {
+        let name = cx.name(node);
+        let Some(mut flight) = self.flight.take() else {
+            return Answer::Unsure("No statement of this process runs there.".to_owned());
+        };
+        let started = Instant::now();
+        let statement = flight.statement;
+        let sql = without_secrets(&flight.sql).into_owned();
+        cx.report(Event::DdlStarted { node: name.clone(), statement, direction: flight.direction, sql, copy: false });
+        if let Some(mut gate) = flight.gate.take() {
+            // When the server cannot be asked, closing the connection opens it as well.
+            let _ = gate.query_all("ROLLBACK").await;
+            gate.close().await;
+        }
+        let thread = flight.thread;
+        let mut next = Instant::now() + PROGRESS;
+        let outcome = loop {
+            tokio::select! {
+                biased;
+                ended = &mut flight.work => break joined(ended).await,
+                () = tokio::time::sleep_until(next) => {
+                    next = Instant::now() + PROGRESS;
+                    turns.keep_drained(cx, node).await;
+                    self.progress(cx, node, thread, statement, started).await;
+                }
+            }
+        };
+        let seconds = started.elapsed().as_secs_f64();
+        cx.seconds.ddl += seconds;
+        let sum = cx.seconds.ddl_by_node.get(&name).and_then(serde_json::Value::as_f64).unwrap_or(0.0);
+        cx.seconds.ddl_by_node.insert(name.clone(), serde_json::json!(sum + seconds));
+        let error = outcome.as_ref().err().map(ToString::to_string);
+        let affected_rows = outcome.as_ref().map_or(0, |done| done.affected_rows);
+        cx.report(Event::DdlFinished { node: name.clone(), statement, seconds, error, affected_rows, copy: false });
+        match outcome {
+            Ok(_) => Answer::Done,
+            Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
+            Err(_) if stop.is_asked.get() => Answer::Cancelled,
+            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
+                let who = who_holds(cx, node).await;
+                let text = format!("On node {name}, something holds the table: {error}{who}");
+                cx.report(Event::Retry { node: name, statement, text: text.clone() });
+                Answer::Begun(Begun::Stopped(failed_by(&error, text)))
+            }
+            Err(error) => {
+                Answer::Failed(failed_by(&error, format!("Statement {statement} failed on node {name}: {error}")))
+            }
+        }
+    }
+
+    async fn progress(&mut self, cx: &mut Context<'_>, node: usize, thread: u32, statement: usize, started: Instant) {
+        self.report_waiters(cx, node, thread).await;
+        let Ok(observer) = cx.observer(node).await else { return };
+        let Ok(rows) = observer
+            .query(&format!(
+                "SELECT STATE, STAGE, MAX_STAGE, PROGRESS FROM information_schema.PROCESSLIST WHERE ID = {thread}"
+            ))
+            .await
+        else {
+            return;
+        };
+        let Some(row) = rows.first() else { return };
+        cx.report(Event::DdlProgress {
+            node: cx.name(node),
+            statement,
+            state: row.get::<Option<String>>(0).ok().flatten().unwrap_or_default(),
+            stage: [row.get(1).unwrap_or(0), row.get(2).unwrap_or(0)],
+            percent: row.get(3).unwrap_or(0.0),
+            seconds: started.elapsed().as_secs_f64(),
+        });
+    }
+
+    /// Reports once for each statement when clients wait for it on the drained node.
+    async fn report_waiters(&mut self, cx: &mut Context<'_>, node: usize, thread: u32) {
+        if self.waiters_reported == Some(thread) {
+            return;
+        }
+        let sql = format!(
+            "SELECT COUNT(*), MIN(USER), MIN(HOST) FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute') AND \
+             TIME_MS > 1000 AND ID NOT IN ({thread}, CONNECTION_ID()) AND USER NOT IN ('system user', 'event_scheduler')"
+        );
+        let Ok(observer) = cx.observer(node).await else { return };
+        let Ok(rows) = observer.query(&sql).await else { return };
+        let Some(row) = rows.first() else { return };
+        let count: u64 = row.get(0).unwrap_or_default();
+        if count == 0 {
+            return;
+        }
+        let (user, host): (String, String) = (row.get(1).unwrap_or_default(), row.get(2).unwrap_or_default());
+        self.waiters_reported = Some(thread);
+        let name = cx.name(node);
+        let why = match cx.run.drain_was_lost {
+            true => "They came while a load balancer had lost the drain.",
+            false => "They bypass every configured load balancer. Add theirs as a [[balancer]] before the next run.",
+        };
+        let text =
+            format!("{count} client(s) wait on node {name} until its schema has changed, such as {user}@{host}. {why}");
+        cx.hint(text);
+    }
+
+    /// Ends whatever statement of ours is left on a node: the one in flight, or one that a dead process left running.
+    pub(crate) async fn kill(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
+        let killed = match self.flight.take() {
+            Some(flight) => match cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
+                Ok(()) => finish(flight).await.map(drop).or_else(|error| match error {
+                    ClusterError::Server { .. } => Ok(()),
+                    other => Err(other),
+                }),
+                Err(error) => Err(self.still_held(flight, &error)),
+            },
+            None => kill_orphan(cx, node).await,
+        };
+        match killed {
+            Ok(()) => Answer::Done,
+            Err(error) => Answer::Unsure(error.to_string()),
+        }
+    }
+}
+
+/// The session that runs the DDL, and nothing else.
+async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) -> Result<Session, ClusterError> {
+    let mut session = cx.nodes.session(node).await?;
+    session
+        .query_all(&format!(
+            "SET SESSION wsrep_OSU_method = 'RSU', lock_wait_timeout = {LOCK_WAIT_SECONDS}, innodb_lock_wait_timeout = \
+             {LOCK_WAIT_SECONDS}{before}"
+        ))
+        .await?;
+    let method: Option<String> = session.query("SELECT @@SESSION.wsrep_OSU_method").await?.scalar()?;
+    if method.as_deref() != Some("RSU") {
+        return Err(ClusterError::Unsupported(format!(
+            "Node {} did not accept wsrep_OSU_method=RSU for the session; nothing was sent.",
+            session.node()
+        )));
+    }
+    let Some(gtids) = cx.gtids else { return Ok(session) };
+    if cx.plan.accepts(NOT_IN_BINLOG) && !binlog::takes_rsu(&mut session).await? {
+        let node = session.node();
+        cx.hint(format!(
+            "The change is not in the binary log of {node}. Take a new backup, and run it on replicas by hand."
+        ));
+        binlog::leave_out(&mut session).await?;
+    } else {
+        binlog::log_next(&mut session, gtids.of(place)).await?;
+    }
+    Ok(session)
+}
+
+/// The transaction that holds the statement up. `None` where there is no table to hold.
+async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
+    let Some(TableName { database, table }) = table else { return Ok(None) };
+    let mut session = cx.nodes.session(node).await?;
+    let held = session
+        .query_all(&format!(
+            "START TRANSACTION READ ONLY; SELECT 1 FROM {}.{} LIMIT 0",
+            quote_name(database),
+            quote_name(table)
+        ))
+        .await;
+    match held {
+        Ok(_) => Ok(Some(session)),
+        // There is no such table, or nothing that can be read: nothing to hold.
+        Err(ClusterError::Server { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
+    let observer = cx.observer(node).await?;
+    let state: Option<Option<String>> = observer
+        .query(&format!(
+            "SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = {thread} AND COMMAND IN ('Query', 'Execute')"
+        ))
+        .await?
+        .scalar()?;
+    // In this order: what is raised when the statement is seen at the gate was raised before.
+    let now = provider(observer).await?;
+    let held = match state.flatten() {
+        None => Held::Absent,
+        Some(state) if state.contains("metadata lock") => Held::AtTheGate,
+        Some(_) => Held::Working,
+    };
+    Ok((held, now))
+}
+
+/// Transactions that are open on a node, in words. With `close-all` their sessions are closed.
+async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
+    let Ok(holders) = holders(cx, node).await else { return String::new() };
+    if holders.is_empty() {
+        return String::new();
+    }
+    let close = cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll;
+    let mut texts = Vec::new();
+    for (thread, text) in holders {
+        let closed = close && cx.nodes.close_session(node, thread).await.is_ok();
+        texts.push(if closed { format!("{text}, now closed") } else { text });
+    }
+    format!(" Open transactions there: {}.", texts.join("; "))
+}
+
+/// The threads of clients that are in a transaction on a node, each in words.
+async fn holders(cx: &mut Context<'_>, node: usize) -> Result<Vec<(u64, String)>, ClusterError> {
+    let rows = cx
+        .observer(node)
+        .await?
+        .query(
+            "SELECT trx_mysql_thread_id, p.USER, p.HOST, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM \
+             information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE \
+             p.ID <> CONNECTION_ID() AND p.USER <> 'system user' ORDER BY trx_started",
+        )
+        .await?;
+    rows.iter()
+        .map(|row| {
+            let (id, user, host): (u64, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
+            let seconds: i64 = row.get(3)?;
+            Ok((id, format!("thread {id} of {user}@{host}, in a transaction for {seconds} s")))
+        })
+        .collect()
+}
+
+/// A statement that a dead process left running has exactly the text that it sent.
+async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
+    let texts: Vec<String> = cx
+        .statements()
+        .iter()
+        .flat_map(|statement| {
+            let back = statement.way_back.as_ref().and_then(|way| way.sql.clone());
+            [Some(statement.execute.clone()), back]
+        })
+        .flatten()
+        .collect();
+    let observer = cx.observer(node).await?;
+    let rows = observer
+        .query("SELECT ID, INFO FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute')")
+        .await?;
+    for row in rows.iter() {
+        let (id, info): (u64, Option<String>) = (row.get(0)?, row.get(1)?);
+        if info.is_some_and(|info| texts.iter().any(|text| shows(&info, text))) {
+            match observer.query_all(&format!("KILL QUERY {id}")).await {
+                Ok(_) => {}
+                Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether what PROCESSLIST shows is this statement. It shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in the server's
+/// source), which may cut a character in two.
+fn shows(info: &str, text: &str) -> bool {
+    const SURELY_SHOWN: usize = 65_000;
+    let (info, text) = (info.trim(), text.trim());
+    let mut cut = text.len().min(SURELY_SHOWN);
+    while !text.is_char_boundary(cut) {
+        cut -= 1;
+    }
+    if cut < text.len() { info.starts_with(&text[..cut]) } else { info == text }
+}
+
+/// Waits for a statement that was asked to end, then opens its gate.
+async fn finish(flight: Flight) -> Result<Outcome, ClusterError> {
+    let outcome = joined(flight.work.await).await;
+    if let Some(mut gate) = flight.gate {
+        let _ = gate.query_all("ROLLBACK").await;
+        gate.close().await;
+    }
+    outcome
+}
+
+async fn joined(
+    ended: Result<(Session, Result<Outcome, ClusterError>), tokio::task::JoinError>,
+) -> Result<Outcome, ClusterError> {
+    match ended {
+        Ok((session, outcome)) => {
+            if session.is_usable() {
+                session.close().await;
+            }
+            outcome
+        }
+        Err(error) => Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_statement_is_known_by_what_the_process_list_shows_of_it() {
+        assert!(shows(" alter table t force", "alter table t force\n"));
+        assert!(!shows("alter table t force, add c int", "alter table t force"));
+        let long = format!("alter table t comment '{}'", "é".repeat(40_000));
+        let cut = String::from_utf8_lossy(&long.as_bytes()[..65_535]).into_owned();
+        assert!(shows(&cut, &long));
+        assert!(!shows(&cut.replace("table t", "table u"), &long));
+        assert!(!shows("alter table t comment 'é'", &long));
+    }
+}

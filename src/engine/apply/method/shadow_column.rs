@@ -1,0 +1,247 @@
+//! NEW-COLUMN: a column is filled beside the old one, and takes its name.
+//!
+//! The rows are filled first. Then triggers on all nodes keep the two columns in step, also over the swap of their names, so no write is lost
+//! on the way. A run that was killed goes on where it was.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::value_proof::{not_begun, rows_in_the_way};
+use super::{backfill, toi};
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
+use crate::plan::{Again, ColumnChange, GUARD_PREFIX, PlannedStatement, RowWork};
+use crate::run::{Answer, Direction, Fault, FaultKind};
+
+/// How often running statements are looked at.
+const LOOK: Duration = Duration::from_millis(100);
+/// How often rows may be found that are not in step, or something that was removed, before something is taken to be wrong.
+const ROUNDS: usize = 5;
+
+/// How far a node is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// There is no hidden column: it is not there yet, or has gone.
+    Alone,
+    /// The hidden column is the new one.
+    Beside,
+    /// The hidden column is the old one.
+    Swapped,
+}
+
+/// The driver of NEW-COLUMN, for one statement.
+pub(crate) struct NewColumn<'a> {
+    statement: &'a PlannedStatement,
+    change: &'a ColumnChange,
+    /// What goes before each text in its session.
+    before: String,
+}
+
+impl<'a> NewColumn<'a> {
+    /// `None` where the pass has another method.
+    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
+        let (statement, (_, _, before)) = (cx.statement(0)?, cx.text(0, Direction::Forward)?);
+        Some(Self { statement, change: statement.new_column.as_ref()?, before })
+    }
+
+    /// Adds the column, and fills it until every row is in step.
+    pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
+        // What was done shows, and a mark says how far the rows are.
+        self.try_fill(cx).await.unwrap_or_else(answer)
+    }
+
+    async fn try_fill(&self, cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
+        let &Self { statement, change, ref before } = self;
+        if stages(&mut cx.nodes, change).await?.iter().all(|stage| *stage == Stage::Alone) {
+            if let Some(trigger) = own_trigger(&mut cx.nodes, change).await? {
+                let text =
+                    format!("The trigger `{trigger}` of {} would run for each row that is filled.", change.table);
+                return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+            }
+            if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {
+                return Ok(Answer::Failed(not_begun(&text)));
+            }
+            backfill::forget_mark(cx, statement.index).await?;
+            match toi::send_quietly(cx, statement.index, change.add.clone(), before).await {
+                Answer::Done => {}
+                other => return Ok(other),
+            }
+        }
+        if stages(&mut cx.nodes, change).await?.iter().any(|stage| *stage != Stage::Beside) {
+            return Ok(Answer::Failed(apart(change)));
+        }
+        // A value that does not fit ends the run here, before any client is refused one.
+        let rows = RowWork::in_parts(statement.index, change.parts.clone());
+        backfill::in_parts(
+            cx,
+            &PlannedStatement { execute: change.fill.clone(), rows: Some(rows), ..statement.clone() },
+        )
+        .await?;
+        let again = Again {
+            statement: statement.index,
+            all: Vec::new(),
+            sql: change.fill.clone(),
+            parts: Some(change.parts.clone()),
+        };
+        // What clients have written meanwhile. The triggers come when that is not much.
+        backfill::until_few(cx, &again, statement).await?;
+        for node in 0..cx.nodes.len() {
+            guards::add_missing(cx, node, &change.triggers, before).await?;
+        }
+        for _ in 0..ROUNDS {
+            // What other nodes have written without the triggers is here then.
+            cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+            if backfill::until_few(cx, &again, statement).await? == 0 {
+                // An UPDATE that stores a wrong value again changes no row either.
+                let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
+                return Ok(found.map_or(Answer::Done, |text| Answer::Failed(failed(text))));
+            }
+        }
+        let text = format!(
+            "Rows of {} change without the triggers that keep `{}` up to date. Replication from another cluster or server does so.",
+            change.table, change.hidden
+        );
+        Ok(Answer::Failed(failed(text)))
+    }
+
+    /// Gives the new column the name of the old one, everywhere.
+    pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
+        let &Self { statement, change, ref before } = self;
+        let stages = match stages(&mut cx.nodes, change).await {
+            Ok(stages) => stages,
+            Err(error) => return answer(error),
+        };
+        if stages.iter().all(|stage| *stage == Stage::Swapped) {
+            return Answer::Done;
+        }
+        match triggers_on(&mut cx.nodes, change).await {
+            Ok(on)
+                if on.iter().all(|count| *count == change.triggers.len())
+                    && stages.iter().all(|it| *it == Stage::Beside) => {}
+            Ok(_) => return Answer::Failed(apart(change)),
+            Err(error) => return answer(error),
+        }
+        toi::send(cx, statement.index, change.swap.clone(), before).await
+    }
+
+    /// Whether a node has the new column under the old name, and still the old one.
+    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+        Ok(stage(&mut cx.nodes, node, self.change).await? == Stage::Swapped)
+    }
+
+    /// What is left of the change, in words; `None` when nothing is.
+    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        let change = self.change;
+        let (stages, triggers) = (stages(&mut cx.nodes, change).await?, triggers_on(&mut cx.nodes, change).await?);
+        let node = (0..stages.len()).find(|node| stages[*node] != Stage::Alone || triggers[*node] > 0);
+        Ok(node.map(|node| {
+            format!(
+                "node {} still has triggers `{GUARD_PREFIX}..` of {}, or the column `{}` that they write to",
+                cx.name(node),
+                change.table,
+                change.hidden
+            )
+        }))
+    }
+
+    /// Removes the triggers, and the column that is no longer needed.
+    pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
+        self.try_tidy(cx).await.unwrap_or_else(answer)
+    }
+
+    async fn try_tidy(&self, cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
+        let &Self { statement, change, ref before } = self;
+        for _ in 0..ROUNDS {
+            // One that this run, or the one before it, no longer listens to may still add something.
+            outlive_statements(&mut cx.nodes, change).await?;
+            let stages = stages(&mut cx.nodes, change).await?;
+            let is_there = |stage: Stage| stages.contains(&stage);
+            if is_there(Stage::Swapped) && (is_there(Stage::Beside) || is_there(Stage::Alone)) {
+                return Ok(Answer::Failed(apart(change)));
+            }
+            let triggers = triggers_on(&mut cx.nodes, change).await?;
+            if stages.iter().all(|stage| *stage == Stage::Alone) && triggers.iter().all(|count| *count == 0) {
+                backfill::forget_mark(cx, statement.index).await?;
+                return Ok(Answer::Done);
+            }
+            // They go first: without the column that they write to, every write of the application would fail.
+            for node in 0..cx.nodes.len() {
+                guards::remove(cx, node, change.triggers.iter()).await?;
+            }
+            match toi::send_quietly(cx, statement.index, change.drop.clone(), before).await {
+                Answer::Done => {}
+                other => return Ok(other),
+            }
+        }
+        Ok(Answer::Failed(apart(change)))
+    }
+}
+
+/// How far each node is.
+async fn stages(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<Stage>, ClusterError> {
+    let mut stages = Vec::new();
+    for node in 0..nodes.len() {
+        stages.push(stage(nodes, node, change).await?);
+    }
+    Ok(stages)
+}
+
+async fn stage(nodes: &mut Nodes, node: usize, change: &ColumnChange) -> Result<Stage, ClusterError> {
+    const PLACES: &str = "SELECT column_name, ordinal_position FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
+                          AND column_name IN (?, ?)";
+    let names = (&change.table.database, &change.table.table, &change.column, &change.hidden);
+    let rows = nodes.observer(node).await?.query_with(PLACES, names).await?;
+    let (mut shown, mut hidden) = (None, None);
+    for row in rows.iter() {
+        let place = if row.get::<String>(0)? == change.hidden { &mut hidden } else { &mut shown };
+        *place = Some(row.get::<u64>(1)?);
+    }
+    Ok(match (shown, hidden) {
+        (_, None) => Stage::Alone,
+        (Some(shown), Some(hidden)) if hidden < shown => Stage::Swapped,
+        _ => Stage::Beside,
+    })
+}
+
+/// A trigger of the table that somebody else has made.
+async fn own_trigger(nodes: &mut Nodes, change: &ColumnChange) -> Result<Option<String>, ClusterError> {
+    const TRIGGERS: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? \
+                            AND LEFT(trigger_name, CHAR_LENGTH(?)) <> ? LIMIT 1";
+    let names = (&change.table.database, &change.table.table, GUARD_PREFIX, GUARD_PREFIX);
+    nodes.writer_observer().await?.query_with(TRIGGERS, names).await?.scalar()
+}
+
+/// How many of the triggers each node has.
+async fn triggers_on(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<usize>, ClusterError> {
+    let mut counts = Vec::new();
+    for node in 0..nodes.len() {
+        let there = guard_triggers(nodes.observer(node).await?).await?;
+        counts.push(change.triggers.iter().filter(|trigger| is_among(&there, trigger)).count());
+    }
+    Ok(counts)
+}
+
+/// Waits until no statement about the hidden column runs on any node.
+async fn outlive_statements(nodes: &mut Nodes, change: &ColumnChange) -> Result<(), ClusterError> {
+    const RUNNING: &str =
+        "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
+    for node in 0..nodes.len() {
+        while !nodes.observer(node).await?.query_with(RUNNING, (&change.hidden,)).await?.is_empty() {
+            sleep(LOOK).await;
+        }
+    }
+    Ok(())
+}
+
+/// The nodes are not alike, or somebody has meddled.
+fn apart(change: &ColumnChange) -> Fault {
+    let text = format!(
+        "The nodes do not all have `{}` of {} and its triggers as the run left them. Check each node with SHOW CREATE TABLE: the column that \
+         is called `{}` holds the rows' values.",
+        change.hidden, change.table, change.column
+    );
+    Fault::new(FaultKind::Unknown, text)
+}

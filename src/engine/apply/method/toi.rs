@@ -1,0 +1,259 @@
+//! TOI: a statement for all nodes at once. The other methods send their own statements for all nodes through here too.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{ClusterError, Session};
+use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::engine::apply::step::triggers;
+use crate::engine::migrate::ClientSession;
+use crate::engine::runtime::node_state::{changes_or, provider};
+use crate::event::Event;
+use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// How often a node's progress is reported.
+const PROGRESS: Duration = Duration::from_millis(500);
+/// How often a node is asked whether it has finished the statement.
+const COMMITTED: Duration = Duration::from_millis(10);
+/// How long the statement may wait for a lock on the node that it is sent to, before it is replicated. In seconds.
+const LOCK_WAIT_SECONDS: u64 = 5;
+/// How long the node that has the statement may be out of service before its answer is no longer waited for. A node
+/// that was voted out can hold its clients' statements for ever (seen on 10.11.19: "Waiting for certification").
+const OUT_OF_SERVICE: Duration = Duration::from_secs(30);
+
+/// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: the server would need a more expensive ALGORITHM than the one that
+/// was asked for.
+const TOO_EXPENSIVE: [u16; 2] =
+    [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
+
+/// An inverse that works on rows is not sent to all nodes at once.
+fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {
+    Fault::new(
+        FaultKind::Refused,
+        format!(
+            "Statement {statement} was not undone: its inverse changes the rows of the table, all writes of the \
+             cluster would wait meanwhile, and it cannot be stopped. The inverse is: {sql} ({why})"
+        ),
+    )
+}
+
+/// Sends the statement, or its inverse, from the writer.
+pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
+    let Some((statement, sql, before)) = cx.text(0, direction) else {
+        return Answer::Failed(failed(NOT_KEPT));
+    };
+    if let Some(planned) = cx.statement(0)
+        && planned.effect.kind.is_of_trigger()
+        && let Some(answer) =
+            triggers::on_each_node(cx, statement, &sql, &before, planned.source.database.as_deref()).await
+    {
+        return answer;
+    }
+    if direction == Direction::Forward {
+        let sender = match cx.request.client.clone() {
+            Some(client) => Ok(Sender::Client(client)),
+            None => of_migration(cx).await,
+        };
+        return deliver(cx, statement, sql, sender, true).await;
+    }
+    let back = cx.statement(0).and_then(|statement| statement.way_back.as_ref());
+    let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {
+        return Answer::Failed(too_expensive(statement, &sql, "it copies rows"));
+    };
+    cx.hint(format!("Undoing statement {statement} on all nodes at once."));
+    match send(cx, statement, cheap, &before).await {
+        Answer::Failed(fault) if fault.error.as_ref().is_some_and(|(code, _)| TOO_EXPENSIVE.contains(code)) => {
+            Answer::Failed(too_expensive(statement, &sql, &fault.text))
+        }
+        answer => answer,
+    }
+}
+
+/// Sends a text in TOI, and waits until every node has finished it. `before` goes before it in the same session.
+pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
+    let sender = session(cx, before).await.map(Sender::Run);
+    deliver(cx, statement, sql, sender, true).await
+}
+
+/// The same without events, for a statement that only prepares or cleans up.
+pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
+    let sender = session(cx, before).await.map(Sender::Run);
+    deliver(cx, statement, sql, sender, false).await
+}
+
+/// The party that sends a statement to all nodes.
+enum Sender {
+    /// A session for this statement alone.
+    Run(Session),
+    /// The session of the migration.
+    Migration(MigrationSession),
+    /// The client who asked for it.
+    Client(ClientSession),
+}
+
+impl Sender {
+    /// The node that gets it first.
+    fn node(&self) -> &str {
+        match self {
+            Self::Run(session) | Self::Migration(MigrationSession { session, .. }) => session.node(),
+            Self::Client(client) => client.node(),
+        }
+    }
+
+    /// Sends it, and waits for the answer. Gives the session of the migration back.
+    async fn execute(self, sql: &str) -> Result<Option<MigrationSession>, ClusterError> {
+        match self {
+            Self::Run(mut session) => {
+                let outcome = session.execute(sql, None).await;
+                session.close().await;
+                outcome.map(|_| None)
+            }
+            Self::Migration(mut open) => {
+                if let Err(error) = open.execute(sql, false).await {
+                    open.session.close().await;
+                    return Err(error);
+                }
+                open.forget_database();
+                let limits = "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time";
+                Ok(open.session.query(limits).await.ok().map(|_| open))
+            }
+            Self::Client(client) => client.execute(sql).await.map(|()| None),
+        }
+    }
+}
+
+/// The session of the migration, ready for the statement of the pass.
+async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
+    let mut open = MigrationSession::take(cx).await?;
+    if let Some(statement) = cx.statement(0) {
+        open.reach(cx, statement).await?;
+    }
+    let limits = "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
+    open.session.query(limits).await?;
+    reaches_all(&mut open.session, "").await?;
+    Ok(Sender::Migration(open))
+}
+
+/// `reported` says whether the beginning and the end are reported.
+async fn deliver(
+    cx: &mut Context<'_>,
+    statement: usize,
+    sql: String,
+    sender: Result<Sender, ClusterError>,
+    reported: bool,
+) -> Answer {
+    let sender = match sender {
+        Ok(sender) => sender,
+        Err(error) => return Answer::Failed(error.into()),
+    };
+    let node = sender.node().to_owned();
+    if reported {
+        cx.report(Event::ToiSent { node, statement, sql: without_secrets(&sql).into_owned() });
+    }
+    let started = Instant::now();
+    let mut work = tokio::spawn(async move { sender.execute(&sql).await });
+    let mut next = Instant::now() + PROGRESS;
+    let mut in_service = Instant::now();
+    let outcome = loop {
+        tokio::select! {
+            biased;
+            ended = &mut work => break ended,
+            () = tokio::time::sleep_until(next) => {
+                next = Instant::now() + PROGRESS;
+                report_progress(cx, statement).await;
+                if cx.nodes.provider(cx.nodes.writer).await.is_ok_and(|now| now.ready && now.primary) {
+                    in_service = Instant::now();
+                } else if in_service.elapsed() > OUT_OF_SERVICE {
+                    work.abort();
+                    let text = format!(
+                        "{} has been out of the cluster's primary component for {} s and does not answer the \
+                         statement that was sent to it. Bring it back, then run `schema resume`, which finds out \
+                         whether it ran.",
+                        cx.name(cx.nodes.writer),
+                        OUT_OF_SERVICE.as_secs(),
+                    );
+                    return Answer::Unsure(text);
+                }
+            }
+        }
+    };
+    // The node that answered is done; the others may still be at it, and only after it can they be compared. Whether
+    // they can be seen or not, what the server has answered stands.
+    if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
+        cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
+    }
+    let outcome =
+        outcome.unwrap_or_else(|error| Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }));
+    let outcome = outcome.map(|open| open.into_iter().for_each(|open| open.put_back(cx)));
+    triggers::ended_everywhere(cx, statement, started, outcome, reported)
+}
+
+/// Waits until every node has committed what the writer has, the statement among it. Nodes are given ten times
+/// what the writer needed, and a minute: a slower disk is no failure.
+async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Duration) -> Result<(), ClusterError> {
+    let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
+    let target = cx.nodes.last_committed(cx.nodes.writer).await?;
+    let mut next = Instant::now() + PROGRESS;
+    for node in cx.nodes.others() {
+        while cx.nodes.last_committed(node).await? < target {
+            if Instant::now() > deadline {
+                let text = format!("{} has not finished the statement that the others have.", cx.name(node));
+                return Err(ClusterError::Unsupported(text));
+            }
+            if Instant::now() > next {
+                next = Instant::now() + PROGRESS;
+                report_progress(cx, statement).await;
+            }
+            sleep(COMMITTED).await;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
+    let mut session = cx.nodes.on_writer().await?;
+    reaches_all(&mut session, before).await?;
+    Ok(session)
+}
+
+/// Makes a session one whose statements reach all nodes. `before` runs in it first.
+async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
+    // What ends a statement on one node ends it on no other. And whatever the migration's own settings did, the last
+    // word on whether the statement reaches the others is had here.
+    let sets = session
+        .query_all(&format!(
+            "SET SESSION wsrep_OSU_method = 'TOI', lock_wait_timeout = {LOCK_WAIT_SECONDS}{before}; SET SESSION \
+             max_statement_time = 0; SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI'"
+        ))
+        .await?;
+    let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();
+    if reaches_all != Some(true) {
+        return Err(ClusterError::Unsupported(format!(
+            "The session with {} would run the statement on that node only: the migration has changed wsrep_on or \
+             wsrep_OSU_method. Nothing was sent.",
+            session.node()
+        )));
+    }
+    Ok(())
+}
+
+/// What each node does while the statement runs.
+async fn report_progress(cx: &mut Context<'_>, statement: usize) {
+    for node in 0..cx.nodes.len() {
+        let Ok(observer) = cx.observer(node).await else { continue };
+        let Ok(now) = provider(observer).await else { continue };
+        let state = observer
+            .query(&format!(
+                "SELECT STATE FROM information_schema.PROCESSLIST WHERE {} AND ID <> CONNECTION_ID() LIMIT 1",
+                changes_or(&[])
+            ))
+            .await
+            .and_then(|rows| rows.scalar::<Option<String>>());
+        let state = state.ok().flatten().flatten().unwrap_or_default();
+        cx.report(Event::ToiProgress { node: cx.name(node), statement, state, queue: now.recv_queue });
+    }
+}

@@ -1,0 +1,64 @@
+//! Questions to all rows before a shadow column or a table copy is filled, and before it is swapped in.
+
+use std::time::Duration;
+
+use crate::cluster::{ClusterError, Rows};
+use crate::engine::apply::context::Context;
+use crate::engine::planner::samples;
+use crate::plan::LateCheck;
+use crate::run::{Fault, FaultKind};
+use crate::server_error;
+
+/// How long one question to all rows may take. As long as it takes, in effect: hours of copying hang on it.
+pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// The run stops before it has begun the statement, because of what [`rows_in_the_way`] has found.
+pub(super) fn not_begun(found: &str) -> Fault {
+    let text = format!(
+        "The statement was not begun. Fix its rows and run `schema resume`, or run `schema abort` and apply it with \
+         `--method toi`. {found}"
+    );
+    Fault::new(FaultKind::Refused, text)
+}
+
+/// What the first question finds that finds a row, in sentences. `before` sets up the session.
+pub(super) async fn rows_in_the_way(
+    cx: &Context<'_>,
+    before: &str,
+    checks: impl IntoIterator<Item = &LateCheck>,
+) -> Result<Option<String>, ClusterError> {
+    for check in checks {
+        let rows = ask_all_rows(cx, before, &check.sql).await?;
+        if !rows.is_empty() {
+            return Ok(Some(format!(
+                "There are {}, such as {}. Some of them: {}",
+                check.what,
+                samples(&rows),
+                check.sql
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// The answer to a query that sees all that the cluster has committed, in one snapshot.
+pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
+    /// Any DDL in TOI on one of its tables ends a query.
+    const TRIES: u32 = 3;
+    let mut session = cx.nodes.on_writer().await?;
+    session
+        .query_all(&format!(
+            "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1; \
+             SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
+        ))
+        .await?;
+    let mut tries = 1;
+    let rows = loop {
+        match session.ask(sql, PROVE_WITHIN).await {
+            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK) && tries < TRIES => tries += 1,
+            answer => break answer?,
+        }
+    };
+    session.close().await;
+    Ok(rows)
+}

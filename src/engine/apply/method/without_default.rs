@@ -1,0 +1,48 @@
+//! CREATE TABLE .. SELECT can make a column that takes NULL and has no default, such as that of `MIN(id)`. No column definition says that.
+//! The other nodes get the text of SHOW CREATE TABLE, and make it DEFAULT NULL (10.11.19).
+
+use super::toi;
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::step::triggers::{needs_toi, on_node};
+use crate::plan::filled_with_rows;
+use crate::run::{Answer, Direction};
+use crate::sql::quote_name;
+
+/// Gives all nodes the same columns after the statement of the pass.
+pub(crate) async fn everywhere(cx: &mut Context<'_>) -> Answer {
+    try_everywhere(cx).await.unwrap_or_else(answer)
+}
+
+async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
+    const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
+                           is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
+    let Some(statement) = cx.statement(0) else { return Ok(Answer::Done) };
+    let Some((has_rows, table)) = filled_with_rows(&statement.source.sql, cx.plan.dialect()).zip(statement.table())
+    else {
+        return Ok(Answer::Done);
+    };
+    let columns = cx.nodes.writer_observer().await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
+    let Some((_, _, before)) = &cx.text(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
+        return Ok(Answer::Done);
+    };
+    // While the table is empty, each node can make it anew by itself.
+    if !has_rows {
+        match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
+            Err(error) if needs_toi(&error) => {}
+            done => return done.map(|()| Answer::Done),
+        }
+    }
+    let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
+    let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
+    let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
+    Ok(toi::send_quietly(cx, statement.index, sql, before).await)
+}
+
+async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &str) -> Result<(), ClusterError> {
+    for node in cx.nodes.others() {
+        on_node(&mut cx.nodes, node, "", drop, None).await?;
+        on_node(&mut cx.nodes, node, before, create, None).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,208 @@
+//! Runs a plan, from its beginning to its end.
+
+pub(crate) mod context;
+pub(crate) mod drive;
+pub(crate) mod executor;
+pub(crate) mod method;
+pub(crate) mod nodes;
+pub(crate) mod resume;
+pub(crate) mod session;
+pub(crate) mod step;
+pub(crate) mod tool_request;
+
+use serde_json::{Value, json};
+
+use super::Signals;
+use super::migrate::ToolRequest;
+use super::runtime::active_run::ActiveRun;
+use super::runtime::journal_writer::JournalWriter;
+use super::runtime::open_run::refuse_open;
+use super::runtime::pools;
+use crate::balancer::Fleet;
+use crate::cluster::Connector;
+use crate::cluster::journal::{NewRun, WITHIN};
+use crate::config::Settings;
+use crate::engine::Listener;
+use crate::event::Event;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::{NO_BALANCER, Plan};
+use crate::report::track::legs;
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
+use context::Context;
+use executor::Executor;
+use nodes::Nodes;
+use step::{binlog, write_watch};
+
+/// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
+/// nodes becomes the one in which they are best drained. Changes nothing.
+///
+/// # Errors
+/// The balancer that cannot be used, or a consent that is missing.
+pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settings) -> Result<Fleet, Failure> {
+    let fleet = Fleet::open(&settings.balancers, connector.nodes(), plan.policy.min_serving)?;
+    if usable(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
+        plan.nodes = fleet.order(&plan.nodes).await?;
+    }
+    Ok(fleet)
+}
+
+/// Sees that the balancers can be used where the plan takes nodes out of rotation. Whether it does. `way_out` is called where
+/// a consent is missing.
+pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
+    let rolls = plan.rolls();
+    if rolls {
+        if let Some(text) = fleet.consent()
+            && !plan.accepted.iter().any(|code| code == NO_BALANCER)
+        {
+            return Err(Failure::refused(format!("{text} Nothing was changed.")).hint(way_out));
+        }
+        fleet.check().await?;
+    }
+    Ok(rolls)
+}
+
+/// Sees that no other run is open, before anything else is looked at.
+///
+/// # Errors
+/// The run that is open, what became of it, and the command that ends it (exit 3).
+pub(crate) async fn may_begin(connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+    refuse_open(connector, settings, |_| false).await
+}
+
+/// Runs a plan from its beginning to its end.
+///
+/// # Errors
+/// When it cannot begin; nothing was changed then. How a run that began has ended is in the [`Ending`].
+pub async fn apply(
+    plan: Plan,
+    connector: &Connector,
+    settings: &Settings,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
+}
+
+/// The same for a client. `around` is the run of the migration tool, which holds the lease.
+pub(super) async fn apply_for(
+    mut plan: Plan,
+    connector: &Connector,
+    settings: &Settings,
+    request: ToolRequest,
+    around: Option<&mut JournalWriter>,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    let fleet = balancers(&mut plan, connector, settings).await?;
+    let mut aside = request.aside.clone();
+    if let Some(around) = &around {
+        aside.extend(around.thread().await);
+    }
+    tokio::select! {
+        leave = pools::will_leave_the_writer(&plan, connector, &fleet, &aside) => leave?,
+        () = signals.next() => return Err(Failure::new(ExitCode::Undone, "Stopped at your request. Nothing was changed.")),
+    }
+    let run_plan = RunPlan::of(&plan);
+    let mut new = NewRun {
+        kind: RunKind::Apply,
+        title: plan.title(),
+        plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
+    };
+    let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
+    let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes, sender)?, around.is_some());
+    let writer = match around {
+        Some(around) => {
+            new.plan[WITHIN] = around.run().into();
+            around.begin_inner(new).await.map_err(|error| Failure::refused(format!("{error} Nothing was changed.")))?
+        }
+        None => JournalWriter::begin(connector, settings, new).await?,
+    };
+    let mut run = ActiveRun::new(connector, fleet, writer, sink);
+    run.record(plan.nodes.clone(), legs(&plan), &settings.notify).await;
+    if is_part {
+        run.reporter.recorder.is_part();
+    }
+    let executor = Executor::new(Context { request, ..Context::new(run, &plan, nodes) });
+    let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
+    Ok(go(executor, machine, "apply", Vec::new(), signals).await)
+}
+
+/// Drives a run to its end, and writes down how it ended. `left` is what was left to do of one that was taken over.
+pub(super) async fn go(
+    mut executor: Executor<'_>,
+    mut machine: Machine,
+    command: &'static str,
+    left: Vec<String>,
+    signals: &mut Signals,
+) -> Ending {
+    let plan = executor.cx.plan;
+    let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
+    executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
+    // A user who was not prompted has not seen what is left to do.
+    for statement in left {
+        executor.cx.hint(format!("left to do: {statement}"));
+    }
+    let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
+    let Executor { mut cx, turns, .. } = executor;
+    cx.seconds.total = cx.run.reporter.elapsed();
+    let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
+    let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
+    if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
+        ending.outcome = Outcome::Undone;
+        ending.left = vec!["A part of its rows may have changed.".to_owned()];
+    }
+    wind_up(&mut cx, &mut ending, machine.state().goal).await;
+    if ending.outcome.is_final()
+        && machine.state().touched
+        && let Err(error) = binlog::close(&mut cx).await
+    {
+        ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
+    }
+    let summary = json!({
+        "command": command,
+        "outcome": ending.outcome,
+        "text": ending.text,
+        "node": stopped_at,
+        "left": ending.left,
+        "seconds": cx.seconds,
+        "measured": cx.measured,
+    });
+    let body = drive::body(machine.state(), &turns.out, cx.gtids);
+    let written = match cx.run.writer.write("end", &body).await {
+        Ok(()) => cx.run.writer.finish(ending.outcome.into(), &summary).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = written {
+        // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
+        ending.left.push(format!("The end of the run is not in the journal. {error}"));
+    }
+    let finished = Event::RunFinished {
+        outcome: ending.outcome,
+        exit_code: ending.outcome.code().number(),
+        text: ending.text.clone(),
+        left: ending.left.clone(),
+        seconds: cx.seconds.clone(),
+    };
+    cx.report(finished);
+    cx.close_sessions().await;
+    ending
+}
+
+/// Runs what stands after the last statement, and takes away what the run had beside its passes. Where that fails the run stays open.
+async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
+    if ending.outcome == Outcome::Done
+        && goal != Goal::Back
+        && let Err(error) = session::finish(cx).await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.text = format!("The migration has not come to its end: {error}");
+        ending.left.push("The statements before it stay. `schema abort` ends the run.".to_owned());
+    }
+    if let Err(error) = write_watch::end(cx, ending.outcome.is_final()).await {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
+    } else if !ending.outcome.is_final() {
+        ending.left.extend(write_watch::left(cx));
+    }
+    session::close(cx, ending.outcome.is_final()).await;
+}

@@ -1,0 +1,85 @@
+//! The nodes of a run, by their numbers in the plan, and the sessions with them.
+
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::engine::runtime::node_state::{Provider, provider};
+use crate::server_error;
+
+pub(crate) struct Nodes {
+    pub(crate) connector: Connector,
+    pub(crate) all: Vec<Node>,
+    /// The node that gets row changes, and statements for all nodes.
+    pub(crate) writer: usize,
+    /// One session for looking at each node, made when it is needed.
+    pub(crate) observers: Vec<Option<Session>>,
+}
+
+impl Nodes {
+    /// Without a `writer` the first node is taken.
+    pub(crate) fn new(connector: Connector, names: &[String], writer: Option<&str>) -> Result<Self, ClusterError> {
+        let all = names.iter().map(|name| connector.node(name).cloned()).collect::<Result<Vec<_>, _>>()?;
+        let observers = all.iter().map(|_| None).collect();
+        let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
+        Ok(Self { connector, all, writer, observers })
+    }
+
+    /// All nodes but the writer.
+    pub(crate) fn others(&self) -> Vec<usize> {
+        (0..self.len()).filter(|node| *node != self.writer).collect()
+    }
+
+    /// A new session with the writer.
+    pub(crate) async fn on_writer(&self) -> Result<Session, ClusterError> {
+        self.session(self.writer).await
+    }
+
+    /// The session for looking at the writer.
+    pub(crate) async fn writer_observer(&mut self) -> Result<&mut Session, ClusterError> {
+        self.observer(self.writer).await
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(crate) fn name(&self, node: usize) -> String {
+        self.all[node].name.clone()
+    }
+
+    /// A new session with a node, for work on it.
+    pub(crate) async fn session(&self, node: usize) -> Result<Session, ClusterError> {
+        self.connector.session(&self.all[node]).await
+    }
+
+    /// The session for looking at a node.
+    pub(crate) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        if !self.observers[node].as_ref().is_some_and(Session::is_usable) {
+            self.observers[node] = None;
+            let session = self.connector.observer(&self.all[node]).await?;
+            return Ok(self.observers[node].insert(session));
+        }
+        self.observers[node].as_mut().ok_or_else(|| ClusterError::Unusable { node: String::new() })
+    }
+
+    pub(crate) async fn provider(&mut self, node: usize) -> Result<Provider, ClusterError> {
+        provider(self.observer(node).await?).await
+    }
+
+    pub(crate) async fn last_committed(&mut self, node: usize) -> Result<u64, ClusterError> {
+        Ok(self.provider(node).await?.last_committed)
+    }
+
+    /// Closes a client's session. One that has left by itself is closed.
+    pub(crate) async fn close_session(&mut self, node: usize, thread: u64) -> Result<(), ClusterError> {
+        match self.observer(node).await?.query_all(&format!("KILL CONNECTION {thread}")).await {
+            Err(error) if error.code() != Some(server_error::NO_SUCH_THREAD) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends the sessions for looking politely.
+    pub(crate) async fn leave(&mut self) {
+        for session in self.observers.iter_mut().filter_map(Option::take) {
+            session.close().await;
+        }
+    }
+}

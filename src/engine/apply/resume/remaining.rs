@@ -1,0 +1,127 @@
+//! What a run that stopped has left to do, before anybody takes it over: a person wants to see it first.
+
+use super::lost_members::Gone;
+use super::stored_run::Left;
+use crate::cluster::Connector;
+use crate::config::Settings;
+use crate::engine::runtime::journal_writer::JournalWriter;
+use crate::engine::runtime::open_run::refuse_open;
+use crate::failure::Failure;
+use crate::plan::{DATA_LOSS, Plan, PlannedStatement};
+use crate::run::{RunKind, RunPlan, State};
+use crate::sql::without_secrets;
+
+/// Which way a run that stopped is to be ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// `schema resume`.
+    Forward,
+    /// `schema abort`.
+    Back,
+}
+
+/// What is left of a run, as its journal has it. The nodes themselves are looked at when it goes on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remaining {
+    /// The run's id.
+    pub run: String,
+    /// One line for each statement that will be sent, or cannot be undone.
+    pub statements: Vec<String>,
+    /// The data that they destroy, a sentence each.
+    pub destroys: Vec<String>,
+    /// A person has agreed to that when the run began.
+    pub accepted: bool,
+}
+
+/// Looks what `resume` or `abort` would do. Changes nothing. `None` when no run is open.
+///
+/// # Errors
+/// When the run's process lives (exit 3), or the journal cannot be read (exit 4, 7).
+pub(crate) async fn remaining(
+    way: Way,
+    gone: &Gone,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<Option<Remaining>, Failure> {
+    // One that lives, or is of another kind, is what the person has to hear first.
+    refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
+    let Some(found) = JournalWriter::look(connector, settings, RunKind::Apply).await? else { return Ok(None) };
+    if let Some(failure) = found.has_lost_its_steps() {
+        return Err(failure);
+    }
+    let mut left = Left::read(&found)?;
+    left.without(&gone.nodes)?;
+    let Left { plan, state, .. } = left;
+    let state = state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
+    let mut left = of(way, &plan, &state);
+    left.run = found.run.id;
+    Ok(Some(left))
+}
+
+/// What is left of a plan in that state.
+pub(crate) fn of(way: Way, plan: &Plan, state: &State) -> Remaining {
+    match way {
+        Way::Forward => forward(plan, state),
+        Way::Back => back(plan, state),
+    }
+}
+
+/// The statements of one pass, with the names of the nodes that hold them.
+fn held<'p>(plan: &'p Plan, state: &State, pass: usize) -> Vec<(&'p PlannedStatement, Vec<&'p str>)> {
+    let statements = plan.statements_of(pass).into_iter().enumerate();
+    statements
+        .map(|(place, statement)| {
+            let nodes = plan.nodes.iter().zip(&state.nodes);
+            let holds = nodes.filter(|(_, node)| pass == state.pass && node.done > place);
+            (statement, holds.map(|(name, _)| name.as_str()).collect())
+        })
+        .collect()
+}
+
+fn line(statement: &PlannedStatement, nodes: &str, sql: &str) -> String {
+    // A text that may hold a secret is not in the journal; what stands in its place says so.
+    let sql = if sql.trim().is_empty() { &statement.source.sql } else { sql };
+    // They are sent too, in the same session.
+    let before: String =
+        statement.source.session.iter().map(|set| format!("{}; ", without_secrets(set.trim()))).collect();
+    format!("{}. {nodes}: {before}{}", statement.index, without_secrets(sql.trim()))
+}
+
+fn forward(plan: &Plan, state: &State) -> Remaining {
+    let mut left = Remaining { accepted: plan.accepted.iter().any(|code| code == DATA_LOSS), ..Remaining::default() };
+    for pass in state.pass..plan.passes.len() {
+        for (statement, holds) in held(plan, state, pass) {
+            if holds.len() == plan.nodes.len() {
+                continue;
+            }
+            let without: Vec<&str> =
+                plan.nodes.iter().map(String::as_str).filter(|name| !holds.contains(name)).collect();
+            left.statements.push(line(statement, &format!("on {}", without.join(", ")), &statement.execute));
+            left.destroys.extend(statement.destroys.iter().map(ToString::to_string));
+        }
+    }
+    left
+}
+
+fn back(plan: &Plan, state: &State) -> Remaining {
+    let mut left = Remaining::default();
+    let copied = plan.passes.get(state.pass).is_some_and(|pass| pass.method.swaps());
+    for (statement, holds) in held(plan, state, state.pass).into_iter().rev() {
+        // What was sent to all nodes may be on any of them.
+        let everywhere = state.method.sent() || holds.len() == plan.nodes.len();
+        if copied || (holds.is_empty() && !everywhere) {
+            continue;
+        }
+        let nodes = if everywhere { plan.nodes.join(", ") } else { holds.join(", ") };
+        let Some(way) = &statement.way_back else { continue };
+        match &way.sql {
+            Some(sql) => left.statements.push(line(statement, &format!("on {nodes}"), sql)),
+            None => left.statements.push(format!("{}. stays on {nodes}: {}", statement.index, way.text)),
+        }
+        // While only some nodes have it, clients were not supposed to use it yet.
+        if everywhere {
+            left.destroys.extend(way.destroys.iter().map(ToString::to_string));
+        }
+    }
+    left
+}

@@ -1,0 +1,151 @@
+//! What another process left of a run.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::balancer::FleetSaved;
+use crate::ddl::ast::Kind;
+use crate::engine::apply::step::gtid::Reserved;
+use crate::engine::runtime::journal_writer::FoundRun;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::Plan;
+use crate::run::{Record, RunPlan, State};
+
+/// What another process left.
+pub(crate) struct Left {
+    pub(crate) plan: Plan,
+    pub(crate) state: Option<State>,
+    /// What the balancers held for the nodes that are out of rotation.
+    pub(crate) rotation: BTreeMap<String, FleetSaved>,
+    /// The GTIDs that it has reserved last.
+    pub(crate) gtids: Option<Reserved>,
+}
+
+impl Left {
+    /// Reads it from the journal.
+    ///
+    /// # Errors
+    /// When another version of the program wrote it (exit 3, 7).
+    pub(crate) fn read(found: &FoundRun) -> Result<Self, Failure> {
+        const OTHER_VERSION: &str =
+            "Was it written by another version of this program? Use that version to end the run.";
+        let broken = |what: &str, error: serde_json::Error| {
+            let text = format!("The {what} of run {} in the journal cannot be read: {error}.", found.run.id);
+            Failure::new(ExitCode::Unknown, text).hint(OTHER_VERSION)
+        };
+        let plan: Plan = stored_plan(&found.run.plan).map_err(|error| broken("plan", error))?;
+        let Some((_, _, body)) = &found.last else {
+            return Ok(Self { plan, state: None, rotation: BTreeMap::new(), gtids: None });
+        };
+        let state = body.get("state").cloned().unwrap_or(Value::Null);
+        let record: Record = serde_json::from_value(state).map_err(|error| broken("state", error))?;
+        let state = record.state(&RunPlan::of(&plan));
+        let mut rotation = BTreeMap::new();
+        for (node, saved) in body.get("rotation").and_then(Value::as_object).into_iter().flatten() {
+            let saved = serde_json::from_value(saved.clone()).map_err(|error| {
+                let text = format!(
+                    "The journal's record of the balancer state of node {node} before run {} drained it cannot be \
+                     read: {error}. Nothing was changed, and the node may be out of rotation.",
+                    found.run.id
+                );
+                Failure::refused(text).hint(OTHER_VERSION)
+            })?;
+            rotation.insert(node.clone(), saved);
+        }
+        let gtids = serde_json::from_value(body["gtids"].clone()).map_err(|error| broken("state", error))?;
+        Ok(Self { plan, state: Some(state), rotation, gtids })
+    }
+
+    /// Takes nodes out of the run. What the balancers held for them before the run drained them.
+    ///
+    /// # Errors
+    /// A name that is not in the run, or no node that stays (exit 3).
+    pub(crate) fn without(&mut self, nodes: &[String]) -> Result<Vec<FleetSaved>, Failure> {
+        let mut saved = Vec::new();
+        for name in nodes {
+            // Said to an earlier command already.
+            if self.plan.without.contains(name) {
+                continue;
+            }
+            let Some(place) = self.plan.nodes.iter().position(|node| node == name) else {
+                return Err(Failure::refused(format!(
+                    "`--gone-node` names {name}, and the run has the nodes {}. Nothing was changed.",
+                    self.plan.nodes.join(", ")
+                )));
+            };
+            if self.plan.nodes.len() == 1 {
+                return Err(Failure::refused("`--gone-node` names every node of the run. Nothing was changed."));
+            }
+            let name = self.plan.nodes.remove(place);
+            if let Some(state) = &mut self.state {
+                state.lose(place);
+            }
+            // Without the writer, the clients stay where they are.
+            if self.plan.writer.take_if(|writer| writer.node == name).is_some() {
+                self.state.iter_mut().flat_map(|state| &mut state.nodes).for_each(|node| node.stands_in = false);
+            }
+            saved.extend(self.rotation.remove(&name));
+            self.plan.without.push(name);
+        }
+        // With two nodes left, one of them serves alone while the other one changes.
+        let most = (self.plan.nodes.len() - 1).max(1);
+        if !nodes.is_empty() {
+            self.plan.policy.min_serving = self.plan.policy.min_serving.min(most);
+        }
+        Ok(saved)
+    }
+}
+
+/// The plan of a run. Its fingerprints in the journal must be compared with those of the same objects. Format 1 does not say
+/// which: it took the whole database, except for statements on one table.
+fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
+    use Kind::*;
+    let mut plan = Plan::deserialize(stored)?;
+    for (at, statement) in plan.statements.iter_mut().enumerate() {
+        if stored["statements"][at].get("reaches_others").is_none() {
+            let on_one_table = matches!(statement.effect.kind, CreateTable | AlterTable | CreateIndex | DropIndex)
+                || matches!(statement.effect.kind, OptimizeTable | AnalyzeTable | RepairTable | TruncateTable)
+                || matches!(statement.effect.kind, CreateView | AlterView | CreateSequence | AlterSequence);
+            let may_rename = statement.clauses().any(|clause| matches!(clause, "rename_table" | "rename" | "opaque"));
+            statement.idempotence.reaches_others = !on_one_table || may_rename;
+        }
+    }
+    Ok(plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::run::RunPlan;
+
+    fn left() -> Left {
+        let plan = json!({ "v": 1, "server_version": "", "statements": [], "nodes": ["n1", "n2", "n3"] });
+        let plan: crate::plan::Plan = serde_json::from_value(plan).unwrap();
+        let mut state = State::fresh(&RunPlan::of(&plan));
+        state.nodes[2].done = 1;
+        Left { plan, state: Some(state), rotation: BTreeMap::new(), gtids: None }
+    }
+
+    #[test]
+    fn a_run_goes_on_with_the_nodes_that_are_there() {
+        let mut left = left();
+        for _ in 0..2 {
+            left.without(&["n1".to_owned()]).unwrap();
+        }
+        let done: Vec<usize> = left.state.unwrap().nodes.iter().map(|node| node.done).collect();
+        assert_eq!((left.plan.nodes, done), (vec!["n2".to_owned(), "n3".to_owned()], vec![0, 1]));
+        assert_eq!((left.plan.without, left.plan.policy.min_serving), (vec!["n1".to_owned()], 1));
+    }
+
+    #[test]
+    fn a_node_that_is_not_in_the_run_and_the_last_one_are_refused() {
+        for names in [&["n4"][..], &["n1", "n2", "n3"]] {
+            let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+            assert!(left().without(&names).is_err(), "{names:?}");
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Ends a run that another process left: resumes it, undoes it, or closes it.
+
+use serde_json::json;
+
+use super::lost_members::{Gone, are_away};
+use super::remaining;
+use super::stored_run::Left;
+use crate::balancer::{Fleet, FleetSaved};
+use crate::cluster::Connector;
+use crate::cluster::journal::{Journal, RunRow};
+use crate::config::Settings;
+use crate::engine::apply::context::Context;
+use crate::engine::apply::executor::Executor;
+use crate::engine::apply::method::copy;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::survey::Surveyor;
+use crate::engine::apply::step::turn::Turns;
+use crate::engine::apply::step::{guards, write_watch};
+use crate::engine::apply::{drive, go, session, usable};
+use crate::engine::runtime::active_run::ActiveRun;
+use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
+use crate::engine::runtime::open_run::refuse_open;
+use crate::engine::runtime::reporter::NoSink;
+use crate::engine::{Listener, Signals, Way, upgrade};
+use crate::failure::{ExitCode, Failure, sentence};
+use crate::report::track::{Board, Leg, legs};
+use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
+
+/// Ends the run that stopped half-way, one way or the other. `None` when there is no run. `agreed` is the run that a person was asked about, where one was.
+///
+/// # Errors
+/// When it cannot begin; nothing was changed then.
+pub async fn take_over(
+    way: Way,
+    gone: &Gone,
+    agreed: Option<&str>,
+    connector: &Connector,
+    settings: &Settings,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Option<Ending>, Failure> {
+    let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
+        // One of another kind has a command of its own.
+        refuse_open(connector, settings, |_| false).await?;
+        return Ok(None);
+    };
+    if agreed.is_some_and(|run| run != found.run.id) {
+        let other = Failure::refused("The open run is no longer the one that you confirmed. Nothing was changed.");
+        return Err(writer.leave_open(&found.run, other.next("schema status")).await);
+    }
+    let picked_up = match found.has_lost_its_steps() {
+        Some(failure) => Err(failure),
+        None => pick_up(&found, gone, connector, settings, true).await,
+    };
+    let PickedUp { left, fleet, lost } = match picked_up {
+        Ok(picked_up) => picked_up,
+        Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
+    };
+    if !gone.nodes.is_empty()
+        && let Err(failure) = leave_out(&mut writer, &found.run, &left, &fleet, &lost).await
+    {
+        return Err(writer.leave_open(&found.run, failure).await);
+    }
+    let Left { plan, state, rotation, gtids } = left;
+    let run_plan = RunPlan::of(&plan);
+    let mut parts = legs(&plan);
+    let before = stood(connector, settings, &found.run.id).await;
+    if let Some(state) = &state {
+        let whole = plan.passes.get(state.pass).map_or(0, |pass| pass.statements.len());
+        let done = |node: &String| {
+            let node = plan.nodes.iter().position(|known| known == node).and_then(|place| state.nodes.get(place));
+            node.is_some_and(|node| node.done >= whole && node.in_service())
+        };
+        let open = |leg: &Leg| leg.pass > state.pass || leg.pass == state.pass && !leg.node.as_ref().is_some_and(done);
+        // The time that earlier nodes took predicts the time for the others.
+        parts.retain_mut(|leg| open(leg) || before.as_ref().is_some_and(|before| before.has_ended(leg)));
+    }
+    let nodes = Nodes::new(connector.clone(), &plan.nodes, plan.first_to_get_it())?;
+    let mut run = ActiveRun::new(connector, fleet, writer, sink);
+    run.record(plan.nodes.clone(), parts, &settings.notify).await;
+    run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
+    let measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
+    let mut executor = Executor::new(Context { measured, gtids, ..Context::new(run, &plan, nodes) });
+    executor.turns.out = rotation;
+    if plan.rolls() && found.last.as_ref().is_some_and(|(_, _, body)| body.get("gtids").is_none()) {
+        executor.cx.hint(
+            "An earlier version began this run, and may have kept rolled statements out of binary logs. Where nodes have one, \
+             take a new backup afterwards, and check the replicas.",
+        );
+    }
+    for name in &gone.nodes {
+        executor.cx.hint(format!(
+            "{name} has no part in this run any more. Before it starts again, delete grastate.dat in its data folder: it \
+             then gets all data from another node. `schema verify` compares it afterwards."
+        ));
+    }
+    let goal = match way {
+        Way::Forward => Goal::Forward,
+        Way::Back => Goal::Back,
+    };
+    let state = state.unwrap_or_else(|| State::without_record(&run_plan));
+    let left = remaining::of(way, &plan, &state).statements;
+    let state = state.taken_over(goal);
+    let command = if way == Way::Forward { "resume" } else { "abort" };
+    Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
+}
+
+/// How the run stood when it was last heard of.
+async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<Board> {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let standing = journal.standing(run).await;
+    journal.close().await;
+    serde_json::from_value(standing.ok()?.1?).ok()
+}
+
+/// What another process left, and can be gone on with.
+struct PickedUp {
+    left: Left,
+    fleet: Fleet,
+    /// What the balancers held for nodes that went away for good.
+    lost: Vec<FleetSaved>,
+}
+
+/// Reads what another process left, and sees that its nodes can be given back with the nodes and the balancers of this
+/// configuration; where the run goes on, also that it can drain more of them. Changes nothing.
+async fn pick_up(
+    found: &FoundRun,
+    gone: &Gone,
+    connector: &Connector,
+    settings: &Settings,
+    goes_on: bool,
+) -> Result<PickedUp, Failure> {
+    let mut left = Left::read(found)?;
+    left.plan.policy.drain_as(&settings.policy);
+    let lost = left.without(&gone.nodes)?;
+    are_away(&gone.nodes, connector).await?;
+    for node in &left.plan.nodes {
+        connector.node(node)?;
+    }
+    let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), left.plan.policy.min_serving)?;
+    fleet.give_up(&gone.balancers, &left.rotation.values().chain(&lost).collect::<Vec<_>>())?;
+    for saved in left.rotation.values().chain(&lost) {
+        fleet.is_that_of(saved)?;
+    }
+    if goes_on {
+        usable(
+            &left.plan,
+            &fleet,
+            "The run began with balancers: use the configuration of the host on which it did (--config).",
+        )
+        .await?;
+    }
+    Ok(PickedUp { left, fleet, lost })
+}
+
+/// The run has fewer nodes from now on, also for whoever takes it over next. A node that it had drained is put back in the
+/// balancers, whose health checks keep it out until it serves again.
+async fn leave_out(
+    writer: &mut JournalWriter,
+    run: &RunRow,
+    Left { plan, state, rotation, gtids }: &Left,
+    fleet: &Fleet,
+    lost: &[FleetSaved],
+) -> Result<(), Failure> {
+    for saved in lost {
+        fleet.admit(saved).await?;
+    }
+    let mut kept = run.plan.clone();
+    kept["nodes"] = json!(plan.nodes);
+    kept["writer"] = json!(plan.writer);
+    kept["without"] = json!(plan.without);
+    kept["policy"]["min_serving"] = json!(plan.policy.min_serving);
+    let body = state.as_ref().map(|state| drive::body(state, rotation, *gtids));
+    writer.change_plan(kept, body).await.map_err(|error| {
+        Failure::new(ExitCode::Resumable, format!("{error} Nothing was changed.")).next("schema resume")
+    })
+}
+
+/// Closes a run that was ended by hand, of an upgrade as well: every node must be in rotation and Synced, and hold the
+/// same schema where that was to change. Changes nothing but the journal and the run's own watches. `None` when no run is open.
+///
+/// # Errors
+/// When a node is not what it should be (exit 3), or cannot be seen (exit 4).
+pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
+    let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
+        return upgrade::forget(connector, settings).await;
+    };
+    let PickedUp { left, fleet, .. } = match pick_up(&found, gone, connector, settings, false).await {
+        Ok(picked_up) => picked_up,
+        Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
+    };
+    let plan = left.plan;
+    let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
+    let (names, mut sink) = (&plan.nodes, NoSink);
+    let run = ActiveRun::new(connector, fleet, writer, &mut sink);
+    let mut cx = Context {
+        pass: state.pass,
+        ..Context::new(run, &plan, Nodes::new(connector.clone(), names, plan.first_to_get_it())?)
+    };
+    let copy = if state.method.copy().is_there() {
+        copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
+    } else {
+        None
+    };
+    let guards = guards::guards_left(&mut cx).await;
+    let state = State { method: state.method.unguarded(), ..state };
+    let seen = match Surveyor::default().survey(&mut cx, &mut Turns::default(), &state).await {
+        Answer::Survey { seen, .. } => seen,
+        _ => Vec::new(),
+    };
+    let wrong = names.iter().zip(&seen).find_map(|(name, it)| match it {
+        Seen { unreachable: Some(why), .. } => Some(why.clone()),
+        Seen { busy: Some(what), .. } => Some(format!("on node {name}, {what}")),
+        it if it.desync || !it.synced || !it.primary || !it.complete => Some(format!("node {name} is not Synced")),
+        it if !it.serving => Some(format!("node {name} is out of rotation")),
+        it if it.schema != seen[0].schema => Some(format!("node {name} holds another schema than node {}", names[0])),
+        _ => None,
+    });
+    let mut wrong = copy.or(guards).or(wrong);
+    if wrong.is_none() {
+        // Nobody would read what its watches record.
+        wrong = write_watch::end(&mut cx, true).await.err().map(|error| error.to_string());
+        session::close(&mut cx, wrong.is_none()).await;
+    }
+    cx.close_sessions().await;
+    let writer = cx.run.writer;
+    if let Some(wrong) = wrong {
+        let wrong = Failure::refused(sentence(format!("The run cannot be closed: {wrong}")));
+        return Err(writer.leave_open(&found.run, wrong.next("schema resume")).await);
+    }
+    writer.forget().await?;
+    Ok(Some(found.run.id))
+}

@@ -1,0 +1,135 @@
+//! A connection that runs the texts of a migration, and what of the migration is in force in it.
+
+use std::collections::BTreeMap;
+
+use super::saved_values::{NAMES, SavedValues};
+use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
+use crate::dml::with_row_count;
+use crate::engine::scratch::session::AS_SENT;
+use crate::plan::{Plan, PlannedStatement, SessionStep};
+use crate::server_error;
+use crate::sql::Dialect;
+
+/// Why a statement has no text to be sent.
+pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
+    sent. End the run with `schema abort`, and apply the rest from its file.";
+
+/// Keeps the session between the actions of a run.
+#[derive(Default)]
+pub(crate) struct SessionKeeper {
+    pub(crate) open: Option<MigrationSession>,
+    /// Saved values that may hold a secret, by the statement after which they were saved. They stay in this process.
+    pub(crate) secret: BTreeMap<usize, String>,
+}
+
+/// A session, and what of the migration is in force in it.
+pub(crate) struct MigrationSession {
+    pub(crate) session: Session,
+    pub(crate) dialect: Dialect,
+    pub(crate) database: Option<String>,
+    /// The steps of the statements up to this one have run.
+    pub(crate) done: usize,
+    /// What `ROW_COUNT()` would be if nothing but the migration had been sent.
+    pub(crate) row_count: i64,
+    /// The character set in which the migration has its statements read, where that is not utf8mb4.
+    pub(crate) charset: Option<String>,
+}
+
+impl MigrationSession {
+    /// The variables and the last id as they are now.
+    pub(crate) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
+        let names = texts(&self.session.query(NAMES).await?)?;
+        let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
+        Ok(SavedValues::of(&names, &values))
+    }
+
+    /// Runs the steps up to those of the statement `to`. Up to `passed` an earlier session has run them, and only the constant ones
+    /// run again.
+    pub(crate) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
+        let from = self.done;
+        for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
+            let is_new = statement.index > passed;
+            for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
+                self.step(step).await.map_err(|error| of_statement(error, statement))?;
+            }
+            self.done = statement.index;
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
+        if step.sql.is_empty() {
+            return Err(not_kept());
+        }
+        match self.enter(step.database.as_ref()).await {
+            Err(error) if error.code() == Some(server_error::BAD_DB_ERROR) && step.constant => {}
+            entered => entered?,
+        }
+        if step.constant {
+            return self.set(&step.sql).await;
+        }
+        self.execute(&step.sql, true).await.map(drop)
+    }
+
+    /// Runs a SET, and notes the character set that it leaves. Our own texts stay in utf8mb4.
+    pub(crate) async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
+        self.read_as_written().await?;
+        self.session.execute(sql, None).await?;
+        let sets = self.session.query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {AS_SENT}")).await?;
+        let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
+        (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
+        Ok(())
+    }
+
+    async fn read_as_written(&mut self) -> Result<(), ClusterError> {
+        if let Some(charset) = &self.charset {
+            self.session.query(&format!("SET SESSION character_set_client = {charset}")).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn enter(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
+        if let Some(name) = database.filter(|name| self.database.as_ref() != Some(name)) {
+            self.session.query(&format!("USE {}", quote_name(name))).await?;
+            self.database = Some(name.clone());
+        }
+        Ok(())
+    }
+
+    /// Sends a text of the migration, in its own character set. `looks_back`: it may ask for `ROW_COUNT()`.
+    pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
+        let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
+        self.read_as_written().await?;
+        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
+        if self.charset.is_some() && self.session.is_usable() {
+            self.session.query(AS_SENT).await?;
+        }
+        let outcome = outcome?;
+        self.row_count = i64::try_from(outcome.affected_rows).unwrap_or(i64::MAX);
+        Ok(outcome)
+    }
+
+    /// After a statement that may have dropped or made the default database.
+    pub(crate) fn forget_database(&mut self) {
+        self.database = None;
+    }
+}
+
+pub(crate) fn not_kept() -> ClusterError {
+    ClusterError::Unsupported(NOT_KEPT.to_owned())
+}
+
+/// The server's error, with the statement at which the migration stands.
+fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
+    if let ClusterError::Server { message, .. } = &mut error {
+        *message = format!(
+            "{message} (at statement {}, {}:{})",
+            statement.index, statement.source.file, statement.source.line
+        );
+    }
+    error
+}
+
+fn texts(rows: &Rows) -> Result<Vec<Vec<Option<String>>>, ClusterError> {
+    rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
+}

@@ -1,0 +1,181 @@
+//! The session of a migration: one connection with the first node, from the first statement to the last.
+//!
+//! It runs the SETs and queries of the migration in their places, its row changes, and its statements in TOI. What they leave in it is
+//! saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new session goes on
+//! with the same settings and variables.
+
+pub(crate) mod connection;
+pub(crate) mod saved_values;
+
+use std::time::Duration;
+
+use super::context::{Context, failed_by};
+use crate::cluster::ClusterError;
+use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
+use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
+use crate::sql::hex_text;
+use connection::{MigrationSession, not_kept};
+
+/// The table in the journal's database that holds what a session would lose. A run's row goes when the run ends.
+const SAVED: &str = "saved_session";
+const SAVED_COLUMNS: &str =
+    "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
+
+impl MigrationSession {
+    async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
+        let mut session = cx.nodes.on_writer().await?;
+        session.query(&format!("SET {OWN_SESSION} = 1")).await?;
+        Ok(Self { session, dialect: cx.plan.dialect(), database: None, done: 0, row_count: 0, charset: None })
+    }
+
+    /// A session beside the migration's own, with the database and the settings of a statement.
+    pub(crate) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
+        let mut new = Self::new(cx).await?;
+        new.enter(statement.source.database.as_ref()).await?;
+        for sql in &statement.source.session {
+            new.set(sql).await?;
+        }
+        new.done = usize::MAX;
+        Ok(new)
+    }
+
+    /// Takes the migration's session out of the context. Whoever fails does not put it back, so the next one begins with what was saved.
+    pub(crate) async fn take(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        if let Some(mut open) = cx.session.open.take()
+            && open.session.query("DO 0").await.is_ok()
+        {
+            return Ok(open);
+        }
+        let open = Self::restore(cx).await?;
+        // No drain waits for it.
+        cx.request.aside.push((cx.name(cx.nodes.writer), u64::from(open.session.thread_id())));
+        Ok(open)
+    }
+
+    /// Keeps it for the next action.
+    pub(crate) fn put_back(self, cx: &mut Context<'_>) {
+        cx.session.open = Some(self);
+    }
+
+    async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        let plan = cx.plan;
+        if let Some(last) = cx.statements().last().filter(|_| is_of_format_2(plan)) {
+            return Self::beside(cx, last).await;
+        }
+        if is_saved(cx) {
+            cx.own_table(SAVED, SAVED_COLUMNS).await?;
+        }
+        let mut new = Self::new(cx).await?;
+        let Some((done, row_count, script)) = new.saved(cx).await? else {
+            if let Some(script) = &cx.request.values {
+                new.session.query(script).await?;
+            }
+            return Ok(new);
+        };
+        new.advance(plan, done, done).await?;
+        let script = script.or_else(|| cx.session.secret.get(&done).cloned());
+        new.session.query(&script.ok_or_else(not_kept)?).await?;
+        Ok(Self { row_count, ..new })
+    }
+
+    async fn saved(&mut self, cx: &Context<'_>) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
+        let (table, run) = (table(cx), hex_text(cx.run.id()));
+        let sql = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
+        );
+        match self.session.query(&sql).await {
+            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(None),
+            rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
+        }
+    }
+
+    /// Saves the variables, where a later statement may need them: in the open transaction, or in one of its own.
+    pub(crate) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        if !is_saved(cx) || self.done == usize::MAX {
+            return Ok(());
+        }
+        let values = self.values().await?;
+        let script = if values.has_secret { "NULL".to_owned() } else { hex_text(&values.script) };
+        let (table, run, Self { done, row_count, .. }) = (table(cx), hex_text(cx.run.id()), &self);
+        self.session.query(&format!("REPLACE INTO {table} VALUES ({run}, {done}, {row_count}, {script})")).await?;
+        if values.has_secret {
+            cx.session.secret.insert(self.done, values.script);
+        }
+        Ok(())
+    }
+
+    /// Runs the steps up to those of a statement, and enters its database.
+    pub(crate) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
+        let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
+        let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+        self.advance(cx.plan, statement.index, passed).await?;
+        self.enter(statement.source.database.as_ref()).await
+    }
+}
+
+/// Before a schema change: runs the steps that stand before it, on the schema that they were written for. Why that failed, where it did.
+pub(crate) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
+    let last = *cx.statements().last()?;
+    let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
+    let done = cx.session.open.as_ref().map_or(0, |open| open.done);
+    if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
+        return None;
+    }
+    let reached = async {
+        let mut open = MigrationSession::take(cx).await?;
+        open.reach(cx, last).await?;
+        open.save(cx).await?;
+        open.put_back(cx);
+        Ok::<_, ClusterError>(())
+    };
+    let error = reached.await.err()?;
+    Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
+}
+
+/// Runs the steps after the last statement: a condition among them may call for more.
+pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let plan = cx.plan;
+    let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+    if plan.statements.iter().any(|one| one.index > passed && one.source.steps.iter().any(|step| !step.constant)) {
+        let mut open = MigrationSession::take(cx).await?;
+        open.advance(plan, usize::MAX, passed).await?;
+        open.put_back(cx);
+    }
+    Ok(())
+}
+
+/// Ends the session. `for_good`: the run is over, and nothing of it needs to be kept.
+pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
+    if let Some(open) = cx.session.open.take() {
+        open.session.close().await;
+    }
+    if for_good
+        && is_saved(cx)
+        && let Ok(mut session) = cx.nodes.on_writer().await
+    {
+        // What stays does no harm.
+        let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
+        let _ = session.execute(&sql, Some(Duration::from_secs(10))).await;
+        session.close().await;
+    }
+}
+
+/// Whether a statement may need what only an earlier one could compute.
+pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
+    let carries = |one: &PlannedStatement| {
+        one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
+            || one.rows.as_ref().is_some_and(|rows| rows.needs_session)
+    };
+    cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
+}
+
+/// Stored plans of format 2 have no steps: each statement lists all that its session needs.
+fn is_of_format_2(plan: &Plan) -> bool {
+    plan.statements.iter().all(|one| one.source.steps.is_empty())
+        && plan.statements.iter().any(|one| !one.source.session.is_empty())
+}
+
+fn table(cx: &Context<'_>) -> String {
+    format!("{}.{SAVED}", cx.run.writer.database())
+}

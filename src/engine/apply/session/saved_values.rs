@@ -1,0 +1,62 @@
+//! The user variables of a session and its last id, as a SET that gives them to another session.
+
+use crate::sql::{may_hold_secret, quote_name};
+
+/// The names and types of the variables.
+pub(crate) const NAMES: &str = "SELECT variable_name, variable_type FROM information_schema.user_variables";
+
+/// The answer to a query, as text.
+type Texts = [Vec<Option<String>>];
+
+/// What a session holds besides its settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SavedValues {
+    /// The SET statement. It reads the same in every `sql_mode`.
+    pub(crate) script: String,
+    /// `LAST_INSERT_ID()`.
+    pub(crate) last_id: u64,
+    /// A name or a value looks like a secret.
+    pub(crate) has_secret: bool,
+}
+
+impl SavedValues {
+    /// The query for the values of the variables in the answer to [`NAMES`]. That one cuts long values.
+    pub(crate) fn query(names: &Texts) -> String {
+        let one = |(name, _): (&str, &str)| {
+            format!(", HEX(CAST(@{0} AS BINARY)), CHARSET(@{0}), COLLATION(@{0})", quote_name(name))
+        };
+        format!("SELECT LAST_INSERT_ID(){}", variables(names).map(one).collect::<String>())
+    }
+
+    /// Reads the answer to [`Self::query`].
+    pub(crate) fn of(names: &Texts, values: &Texts) -> Self {
+        let row = values.first().map(Vec::as_slice).unwrap_or_default();
+        let last_id = row.first().and_then(|id| id.as_deref()?.parse().ok()).unwrap_or(0);
+        let mut saved = Self { script: format!("SET SESSION last_insert_id = {last_id}"), last_id, has_secret: false };
+        for ((name, kind), value) in variables(names).zip(row.get(1..).unwrap_or_default().chunks(3)) {
+            let [Some(hex), Some(charset), Some(collation)] = value else {
+                saved.script.push_str(&format!(", @{} = NULL", quote_name(name)));
+                continue;
+            };
+            let bytes = (0..hex.len() / 2).filter_map(|at| u8::from_str_radix(hex.get(2 * at..2 * at + 2)?, 16).ok());
+            let text = String::from_utf8_lossy(&bytes.collect::<Vec<u8>>()).into_owned();
+            let literal = match kind {
+                "INT" => text.clone(),
+                "INT UNSIGNED" => format!("CAST({text} AS UNSIGNED)"),
+                "DECIMAL" if text.contains('.') => text.clone(),
+                "DECIMAL" => format!("CAST({text} AS DECIMAL(65))"),
+                "DOUBLE" => format!("CAST({text} AS DOUBLE)"),
+                _ => format!("_{charset} x'{hex}' COLLATE {}", quote_name(collation)),
+            };
+            saved.has_secret |= may_hold_secret(&format!("SET @{name} = ''")) || may_hold_secret(&text);
+            saved.script.push_str(&format!(", @{} = {literal}", quote_name(name)));
+        }
+        saved
+    }
+}
+
+/// The migration's own variables, and their types.
+fn variables(names: &Texts) -> impl Iterator<Item = (&str, &str)> {
+    let all = names.iter().filter_map(|row| Some((row.first()?.as_deref()?, row.get(1)?.as_deref()?)));
+    all.filter(|(name, _)| crate::plan::OWN_SESSION.strip_prefix('@') != Some(name))
+}

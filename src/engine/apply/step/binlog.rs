@@ -1,0 +1,164 @@
+//! A statement that runs node by node stands once in each node's binary log, under the same GTID on all of them.
+
+use super::gtid::{Gtid, Reserved, domain, number_in};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::scratch::session::unreplicated;
+use crate::plan::Plan;
+use crate::run::Direction;
+use crate::server_error;
+
+/// Reserves GTIDs for a pass, unless it has them. A run that turns round gets new ones: no log goes back.
+pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
+    if cx.gtids.is_none_or(|gtids| (gtids.pass, gtids.direction) != (pass, direction)) {
+        let count = cx.plan.statements_of(pass).len();
+        cx.gtids = last_used(cx).await?.map(|after| Reserved { pass, direction, after, count });
+    }
+    Ok(())
+}
+
+/// The highest GTID that is used or reserved. `None` where no node has a binary log.
+async fn last_used(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
+    let reserved = cx.gtids.as_ref().map(Reserved::last);
+    let mut logs = Vec::new();
+    for node in 0..cx.nodes.len() {
+        match async { position(cx.nodes.observer(node).await?).await }.await {
+            Ok(log) => logs.extend(log),
+            // A way back must not wait for a node that is away. It has nothing beyond what is reserved.
+            Err(_) if reserved.is_some() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let number = logs.iter().chain(&reserved).map(|gtid| gtid.number).max().unwrap_or(0);
+    Ok(reserved.or(logs.into_iter().min_by_key(|log| log.server_id)).map(|gtid| Gtid { number, ..gtid }))
+}
+
+/// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
+async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
+    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS \
+                       WHERE VARIABLE_NAME = 'WSREP_CLUSTER_STATE_UUID' AND @@GLOBAL.log_bin";
+    let rows = session.query(LOG).await?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    let domain = domain(&row.get::<String>(2)?);
+    Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
+}
+
+/// The next statement of the session goes into the binary log under this GTID. One that is sent a second time stays out of it.
+pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
+    let Some(now) = position(session).await? else { return Ok(()) };
+    if now.number >= gtid.number {
+        return leave_out(session).await;
+    }
+    if now.server_id != gtid.server_id {
+        match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
+            // `wsrep_gtid_mode` forbids it. The plan has said so.
+            Err(error) if error.code() == Some(server_error::WRONG_VALUE_FOR_VAR) => {}
+            set => drop(set?),
+        }
+    }
+    // An ALTER in two phases would take a second number. Strict mode checks a number against the domain that was set before.
+    let Gtid { domain, number, .. } = gtid;
+    let sql = format!(
+        "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
+         gtid_seq_no = {number}"
+    );
+    session.query_all(&sql).await.map(drop)
+}
+
+/// What the session does from now on stays out of the binary log.
+pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
+    session.query("SET SESSION sql_log_bin = 0").await.map(drop)
+}
+
+/// Whether a statement in RSU can be logged on this node. That takes a privilege, and `wsrep_mode` may forbid it.
+pub(crate) async fn takes_rsu(session: &mut Session) -> Result<bool, ClusterError> {
+    // A server before 10.6 has no wsrep_mode.
+    const FORBIDDEN: &str =
+        "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_mode' AND Value LIKE '%DISALLOW_LOCAL_GTID%'";
+    match session.query(CHOOSE_GTID).await {
+        Err(error) if error.is_denied() => Ok(false),
+        chosen => Ok(chosen.and(session.query(FORBIDDEN).await)?.is_empty()),
+    }
+}
+
+/// Needs the privilege to choose a GTID, and changes nothing.
+const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
+
+/// Whether the account may run statements outside of replication on every node, and choose their GTIDs.
+pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
+    for node in &nodes.all {
+        let tried = async {
+            let mut session = unreplicated(&nodes.connector, node).await?;
+            session.query(NOTHING).await?;
+            if position(&mut session).await?.is_some() {
+                session.query(CHOOSE_GTID).await?;
+            }
+            session.close().await;
+            Ok::<_, ClusterError>(())
+        };
+        match tried.await {
+            Err(error) if error.is_denied() || error.is_read_only() => return Ok(false),
+            tried => tried?,
+        }
+    }
+    Ok(true)
+}
+
+/// A statement that is logged and changes nothing, on any server.
+const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
+
+/// Writes into every log that these triggers are gone. They were dropped on each node, outside of the log.
+pub(crate) async fn log_dropped(cx: &mut Context<'_>, triggers: &[(&str, &str)]) -> Result<(), ClusterError> {
+    let drop = |(database, name): &(&str, &str)| {
+        format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(database), quote_name(name))
+    };
+    log_everywhere(cx, &triggers.iter().map(drop).collect::<Vec<_>>()).await
+}
+
+async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(), ClusterError> {
+    let Some(after) = last_used(cx).await? else { return Ok(()) };
+    // Without the privileges triggers are made and dropped in TOI, which logs both.
+    if !may_run_locally(&cx.nodes).await? {
+        return Ok(());
+    }
+    for node in &cx.nodes.all {
+        let mut session = unreplicated(&cx.nodes.connector, node).await?;
+        for (place, sql) in statements.iter().enumerate() {
+            log_next(&mut session, after.plus(place + 1)).await?;
+            session.query(sql).await?;
+        }
+        session.close().await;
+    }
+    Ok(())
+}
+
+/// At the end of a run: brings all logs to one position, also where some nodes got statements and their inverses and others neither.
+///
+/// The run's own triggers were never logged. But a backup from the middle of the run holds them, so their end is.
+pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let triggers = own_triggers(cx.plan);
+    if !triggers.is_empty() {
+        return log_dropped(cx, &triggers).await;
+    }
+    let mut numbers = Vec::new();
+    for node in (0..cx.nodes.len()).filter(|_| cx.gtids.is_some()) {
+        numbers.extend(position(cx.nodes.observer(node).await?).await?.map(|log| log.number));
+    }
+    numbers.dedup();
+    if numbers.len() > 1 { log_everywhere(cx, &[NOTHING.to_owned()]).await } else { Ok(()) }
+}
+
+/// The triggers of guards, shadow columns and watches, by database and name.
+fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
+    let mut all = Vec::new();
+    for statement in &plan.statements {
+        all.extend(statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
+        all.extend(statement.new_column.iter().flat_map(|change| &change.triggers));
+        all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
+    }
+    let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}

@@ -1,0 +1,224 @@
+//! Sessions that would block a statement in TOI. It cannot be stopped once it is sent, so they are waited for first.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::in_use::{DOUBT, InUse, Table, is};
+use crate::cluster::facts::signs_of_locks;
+use crate::cluster::{ClusterError, Session};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::fingerprint::{Objects, objects};
+use crate::engine::runtime::node_state::changes_or;
+use crate::event::Event;
+use crate::plan::AfterDrainTimeout;
+use crate::plan::check::names;
+use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
+
+/// How often blockers are looked for.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Somebody who would hold a statement up.
+struct Blocker {
+    /// The node, the session and what it holds, in words.
+    text: String,
+    /// The session's thread there; `None` where the holder is not known.
+    thread: Option<u64>,
+    /// It is in a transaction, and its tables are not known.
+    suspected: bool,
+}
+
+/// What one look at a node shows.
+#[derive(Default)]
+struct Look {
+    blockers: Vec<Blocker>,
+    /// Where holders of locks are not reported: the tables concerned that are in use at this moment, perhaps by LOCK TABLES.
+    in_use: BTreeSet<Table>,
+    /// The running statements, which may be using them.
+    at_work: Vec<String>,
+}
+
+/// Sessions that would hold a statement up: running backups and DDL, and holders of locks on the tables or on everything.
+///
+/// `metadata_lock_info` is a plugin; where it is loaded it names every holder. Otherwise long transactions count as
+/// holders, since it is unknown which tables they have touched, and so does whoever others wait for.
+async fn look(session: &mut Session, objects: &Objects) -> Result<Look, ClusterError> {
+    let node = session.node().to_owned();
+    let mut found = Vec::new();
+    let rows = session
+        .query(&format!(
+            "SELECT ID, USER, INFO, STATE FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND COMMAND IN \
+             ('Query', 'Execute') AND {}",
+            changes_or(&["lock", "flush", "backup"])
+        ))
+        .await?;
+    for row in rows.iter() {
+        let info: String = row.get::<String>("INFO")?.chars().take(80).collect();
+        let thread = row.get("ID")?;
+        let text = format!("{node}: `{info}` of {} (thread {thread})", row.get::<String>("USER")?);
+        found.push(Blocker { text, thread: Some(thread), suspected: false });
+    }
+    let locks = session
+        .query(
+            "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
+             information_schema.METADATA_LOCK_INFO l LEFT JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID WHERE \
+             l.THREAD_ID <> CONNECTION_ID()",
+        )
+        .await;
+    let rows = match locks {
+        Ok(rows) => rows,
+        // Unknown table: the plugin is not loaded.
+        Err(error) if matches!(error.code(), Some(server_error::UNKNOWN_TABLE | server_error::NO_SUCH_TABLE)) => {
+            return by_signs(session, objects, found).await;
+        }
+        Err(error) => return Err(error),
+    };
+    for row in rows.iter() {
+        let (mode, kind): (String, String) = (row.get("LOCK_MODE")?, row.get("LOCK_TYPE")?);
+        let schema = row.get::<Option<String>>("TABLE_SCHEMA")?.unwrap_or_default();
+        let table = row.get::<Option<String>>("TABLE_NAME")?.unwrap_or_default();
+        let global = kind.contains("lobal") || kind.contains("ackup") || kind.contains("BACKUP");
+        let backup =
+            mode.contains("BACKUP") && !mode.contains("DML") && !mode.contains("DDL") || mode.contains("FTWRL");
+        let ours = objects.tables.iter().any(|one| one.database == schema && one.table == table);
+        if (global && (backup || mode == "MDL_SHARED")) || (ours && row.get::<Option<String>>("USER")?.is_some()) {
+            let user = row.get::<Option<String>>("USER")?.unwrap_or_default();
+            let what = if ours { format!("{mode} on {schema}.{table}") } else { format!("{kind} ({mode})") };
+            let thread = row.get("THREAD_ID")?;
+            let text = format!("{node}: {user} (thread {thread}) holds {what}");
+            found.push(Blocker { text, thread: Some(thread), suspected: false });
+        }
+    }
+    Ok(Look { blockers: found, ..Look::default() })
+}
+
+/// The same where the server does not show who holds what.
+async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Look, ClusterError> {
+    let node = session.node().to_owned();
+    let rows = session
+        .query(
+            "SELECT trx_mysql_thread_id, p.USER, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds FROM \
+             information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE \
+             trx_started < NOW() - INTERVAL 1 SECOND AND p.USER <> 'system user'",
+        )
+        .await?;
+    for row in rows.iter() {
+        let thread = row.get(0)?;
+        let (user, seconds): (String, i64) = (row.get("USER")?, row.get("seconds")?);
+        let text = format!("{node}: {user} (thread {thread}) is in a transaction for {seconds} s");
+        found.push(Blocker { text, thread: Some(thread), suspected: true });
+    }
+    let mut signs = signs_of_locks(session).await?;
+    let concerned = |text: &str| objects.tables.iter().any(|table| names(text, &table.table));
+    for one in signs.waiting.iter().filter(|one| one.statement.as_ref().is_none_or(|text| concerned(text))) {
+        let text = format!("{node}: {} waits for a lock that somebody holds ({})", one.who, one.state);
+        found.push(Blocker { text, thread: None, suspected: false });
+    }
+    signs.in_use.retain(|one| objects.tables.iter().any(|table| is(table, one)));
+    Ok(Look { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
+}
+
+/// Looks at all nodes at once.
+async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Look>, ClusterError> {
+    for node in 0..nodes.len() {
+        nodes.observer(node).await?;
+    }
+    let observers = nodes.observers.iter_mut().flatten();
+    join_all(observers.map(|observer| look(observer, objects))).await.into_iter().collect()
+}
+
+/// Waits until nothing on any node could hold the statement up.
+pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
+    let objects = objects(&cx.statements());
+    let mut started = Instant::now();
+    let (mut reported, mut closed) = (false, false);
+    let mut watched: Vec<InUse> = Vec::new();
+    let mut since = Instant::now();
+    loop {
+        if watched.is_empty() {
+            watched.resize_with(cx.nodes.len(), InUse::default);
+            since = Instant::now();
+        }
+        let looks = match looks(&mut cx.nodes, &objects).await {
+            Ok(looks) => looks,
+            Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
+        };
+        let mut found = Vec::new();
+        let mut doubtful = Vec::new();
+        for (node, look) in looks.into_iter().enumerate() {
+            watched[node].look(&look.in_use, &look.at_work);
+            // A migration tool may keep a transaction open in a second session, on the table with its own lock: it waits for
+            // the statement, and would keep it waiting for ever.
+            let name = cx.name(node);
+            let waits_itself = |blocker: &Blocker| {
+                let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
+                blocker.suspected && cx.request.aside.iter().any(is)
+            };
+            let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
+            found.extend(blockers.map(|blocker| (node, blocker)));
+            for ((database, table), named) in watched[node].tables() {
+                doubtful.push((node, format!("{}: {database}.{table}", cx.name(node)), named));
+            }
+        }
+        if !found.is_empty() {
+            // Whoever is waited for now may be followed by somebody else: tables are watched from then on.
+            watched.clear();
+        } else if !doubtful.is_empty() {
+            if since.elapsed() < DOUBT {
+                sleep(DOUBT / 50).await;
+                continue;
+            }
+            let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
+            for (_, table, _) in named.into_iter().filter(|_| locked.is_empty()) {
+                cx.hint(format!(
+                    "{table} was in use at every check. Running statements name it, which explains that. LOCK \
+                     TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
+                ));
+            }
+            let in_use = |table: String| {
+                let text = format!(
+                    "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
+                     TABLES; INSTALL SONAME 'metadata_lock_info' shows by whom"
+                );
+                Blocker { text, thread: None, suspected: false }
+            };
+            found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
+        }
+        if found.is_empty() {
+            return Answer::Done;
+        }
+        let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
+        if started.elapsed() > cx.plan.policy.drain_timeout {
+            if cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll && !closed {
+                closed = true;
+                cx.hint(format!("Closing the sessions that would block the statement (close-all): {who}."));
+                for (node, blocker) in &found {
+                    let Some(thread) = blocker.thread else { continue };
+                    if let Err(error) = cx.nodes.close_session(*node, thread).await {
+                        return Answer::Failed(error.into());
+                    }
+                }
+                // They get a moment to roll back.
+                started = Instant::now();
+                continue;
+            }
+            return Answer::Failed(Fault::new(
+                FaultKind::Refused,
+                format!(
+                    "The statement was not sent: after {} s sessions still hold locks that it needs, and once sent \
+                     it cannot be stopped. Sessions: {who}.",
+                    cx.plan.policy.drain_timeout.as_secs(),
+                ),
+            ));
+        }
+        if !reported {
+            reported = true;
+            cx.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
+        }
+        sleep(LOOK).await;
+    }
+}

@@ -1,0 +1,96 @@
+//! The conversion window: `slave_type_conversions` on all nodes while their schemas differ.
+
+use futures_util::future::join_all;
+
+use crate::cluster::{ClusterError, quote_text};
+use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::nodes::Nodes;
+use crate::event::Event;
+use crate::run::{Answer, Goal, State};
+
+/// Whether two values of `slave_type_conversions` are the same. The server keeps an order of its own.
+pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
+    let parts = |text: &str| {
+        let mut parts: Vec<String> = text.split(',').map(|part| part.trim().to_uppercase()).collect();
+        parts.sort();
+        parts
+    };
+    parts(one) == parts(other)
+}
+
+/// One value for each node. Why the nodes that could not be asked were left out.
+async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<String>, ClusterError> {
+    let mut left_out = Vec::new();
+    for node in 0..nodes.len() {
+        if let Err(error) = nodes.observer(node).await {
+            left_out.push(error.to_string());
+        }
+    }
+    let observers = nodes.observers.iter_mut().zip(&values);
+    let work = observers.filter_map(|(observer, value)| Some((observer.as_mut()?, value))).map(
+        |(observer, value)| async move {
+            observer.query_all(&format!("SET GLOBAL slave_type_conversions = {}", quote_text(value))).await?;
+            let now: Option<String> = observer.query("SELECT @@GLOBAL.slave_type_conversions").await?.scalar()?;
+            if same_conversions(&now.unwrap_or_default(), value) {
+                Ok(())
+            } else {
+                Err(ClusterError::Unsupported(format!(
+                    "Node {} accepted slave_type_conversions={value}, but shows another value.",
+                    observer.node()
+                )))
+            }
+        },
+    );
+    join_all(work).await.into_iter().collect::<Result<(), _>>()?;
+    Ok(left_out)
+}
+
+/// The value of the pass's window.
+pub(crate) fn setting(cx: &Context<'_>) -> Option<String> {
+    let statements = cx.statements();
+    statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
+}
+
+/// What a person must know of a node that is away while the window is open.
+pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
+    format!(
+        " Start {node} with slave_type_conversions={setting} in its option file. Without it, it fails on rows of the other \
+         schema (error 1677) and is voted out. If that has happened, stop it and delete its grastate.dat first."
+    )
+}
+
+/// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
+/// nodes that it can reach: those are the ones to which rows go. So does one with mixed schemas: every node has had the value.
+pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
+    let Some(setting) = setting(cx) else {
+        return Answer::Failed(failed("The plan names no conversion window."));
+    };
+    let values = vec![setting.clone(); cx.nodes.len()];
+    match set_conversions(&mut cx.nodes, values).await {
+        Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop || state.mixed() => {
+            cx.report(Event::WindowOpened { setting });
+            Answer::Done
+        }
+        // A survey waits for it.
+        Ok(left_out) => Answer::Unsure(left_out.join("; ")),
+        Err(error) => Answer::Failed(error.into()),
+    }
+}
+
+/// Gives every node its own value back, and reads it back.
+pub(crate) async fn close(cx: &mut Context<'_>, state: &State) -> Answer {
+    let values: Vec<String> = state.nodes.iter().map(|node| node.conversions.clone().unwrap_or_default()).collect();
+    for node in 0..cx.nodes.len() {
+        if let Err(error) = cx.observer(node).await {
+            return Answer::Failed(error.into());
+        }
+    }
+    match set_conversions(&mut cx.nodes, values).await {
+        Ok(left_out) if left_out.is_empty() => {
+            cx.report(Event::WindowClosed {});
+            Answer::Done
+        }
+        Ok(left_out) => Answer::Failed(failed(left_out.join("; "))),
+        Err(error) => Answer::Failed(error.into()),
+    }
+}

@@ -1,0 +1,186 @@
+//! A statement was judged on the tables that the ones before it leave, as a server showed them on empty copies. Before a pass
+//! begins, the tables are looked at: somebody else may have changed them, or the server may have done something else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::{ClusterError, Session, quote_name, snapshot};
+use crate::ddl::ServerProfile;
+use crate::engine::apply::context::Context;
+use crate::engine::runtime::node_state::{Look, one_of_each};
+use crate::engine::scratch::database::{Likeness, Twin};
+use crate::engine::scratch::rehearsal::is_played;
+use crate::engine::scratch::session::on_trial;
+use crate::plan::facts::TableName;
+use crate::plan::{Method, Pass, Plan, PlannedStatement};
+use crate::sql::Dialect;
+use crate::verify::{Definition, Scope};
+
+/// The tables of a pass that statements before it have changed: the last of these, and the definition that it leaves.
+fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
+    let Some(pass) = plan.passes.get(pass) else { return BTreeMap::new() };
+    let first = pass.statements.iter().min().copied().unwrap_or_default();
+    let (mut known, mut copied) = (BTreeMap::new(), BTreeSet::new());
+    for statement in plan.statements.iter().filter(|statement| statement.index < first) {
+        for table in &statement.effect.tables {
+            known.remove(table);
+        }
+        // The tool gives constraints other names.
+        if statement.method == Method::PtOsc {
+            copied.extend(&statement.effect.tables);
+        }
+        for left in statement.rehearsal.leaves.iter().filter(|left| !copied.contains(&left.table)) {
+            known.insert(left.table.clone(), (statement.index, left.definition.clone()));
+        }
+    }
+    let own = plan.statements.iter().filter(|statement| pass.statements.contains(&statement.index));
+    let concerned: BTreeSet<&TableName> = own.flat_map(|statement| &statement.effect.tables).collect();
+    known.retain(|table, _| concerned.contains(table));
+    known
+}
+
+/// Says in the survey before a pass which of its tables is not defined as the plan has it. `reported` are the tables
+/// of which it was said that somebody else has changed them.
+pub(crate) async fn check_definitions(
+    cx: &mut Context<'_>,
+    reported: &mut BTreeSet<TableName>,
+    looks: &mut [Result<Look, ClusterError>],
+) {
+    let foreseen = foreseen(cx.plan, cx.pass);
+    if foreseen.is_empty() {
+        return;
+    }
+    let scope = Scope::of_tables(foreseen.keys().cloned().collect());
+    for node in one_of_each(looks) {
+        let seen = match cx.observer(node).await {
+            Ok(observer) => snapshot(observer, &scope).await,
+            Err(error) => Err(error),
+        };
+        let seen = match seen {
+            Ok(seen) => seen,
+            Err(error) => {
+                looks[node] = Err(error);
+                continue;
+            }
+        };
+        let other = foreseen.iter().find(|(table, (_, definition))| {
+            let now = seen.table(&table.database, &table.table).and_then(Definition::fingerprint);
+            now.as_ref() != Some(definition)
+        });
+        let Some((table, (statement, _))) = other else { continue };
+        if still_fits(cx, node).await.unwrap_or(false) {
+            if reported.insert(table.clone()) {
+                cx.hint(format!(
+                    "Somebody else has changed {table} since statement {statement}. The run goes on as long as the server takes \
+                     what is left as it was planned, which it tries on an empty copy of the table."
+                ));
+            }
+            continue;
+        }
+        if let Ok(look) = &mut looks[node] {
+            look.misfit = Some(format!(
+                "{table} is not defined as statement {statement} leaves it, and the next statement was planned on that. \
+                 Somebody else may have changed it. End this run with `schema abort --forget`, and plan the rest again."
+            ));
+        }
+    }
+}
+
+/// Whether the server takes the statements of a pass as they were planned, on empty copies of the tables as they are now.
+/// A roll rests on more than that: whether rows can cross between two schemas.
+async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError> {
+    let by_server = |pass: &Pass| matches!(pass.method, Method::Toi | Method::Rows);
+    let Some(method) = cx.plan.passes.get(cx.pass).filter(|pass| by_server(pass)).map(|pass| pass.method) else {
+        return Ok(false);
+    };
+    let statements = cx.statements();
+    let mut session = on_trial(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+    let mut profile = ServerProfile::of(session.version()?);
+    for row in session
+        .query("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('lower_case_table_names', 'sql_mode')")
+        .await?
+        .iter()
+    {
+        profile.set(&row.get::<String>(0)?, &row.get::<String>(1)?);
+    }
+    let mut twin = Twin::new(&mut session, &profile.settings).await?;
+    let fits = tried(&mut session, &mut twin, &statements, (method, profile.settings.dialect)).await;
+    twin.end(session).await?;
+    fits
+}
+
+async fn tried(
+    session: &mut Session,
+    twin: &mut Twin,
+    statements: &[&PlannedStatement],
+    (method, dialect): (Method, Dialect),
+) -> Result<bool, ClusterError> {
+    for statement in statements {
+        // How the texts are read must be known.
+        if !statement.source.session.is_empty()
+            || method == Method::Toi && !is_played(statement.effect.kind, &statement.execute, dialect)
+        {
+            return Ok(false);
+        }
+        for table in &statement.effect.tables {
+            twin.add(session, &table.database, false).await?;
+            if twin.copy_one(session, table).await? == Likeness::None {
+                return Ok(false);
+            }
+        }
+        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| twin.of(name)) {
+            session.query(&format!("USE {}", quote_name(scratch))).await?;
+        }
+        let sql = twin.renamed(&statement.execute, dialect);
+        let sql = if method == Method::Rows { format!("EXPLAIN {sql}") } else { sql };
+        match twin.run(session, &sql, false).await {
+            Ok(()) => {}
+            Err(ClusterError::Server { .. }) => return Ok(false),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn plan(methods: [&str; 2]) -> Plan {
+        let statement = |index: usize, method: &str, table: &str| {
+            let table = json!({ "database": "a", "table": table });
+            json!({
+                "index": index, "file": "-e", "line": 1, "sql": "", "kind": "alter_table", "object": null, "tables": [table],
+                "leaves": [{ "table": table, "definition": format!("after {index}") }],
+                "operations": [], "algorithm": null, "lock": null,
+                "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
+                "method": method, "reasons": [], "execute": "", "estimate": {},
+            })
+        };
+        let [first, second] = methods;
+        let passes: Vec<_> = (1..=4).map(|index| json!({ "method": "TOI", "statements": [index] })).collect();
+        serde_json::from_value(json!({
+            "v": 1, "server_version": "10.11.19", "passes": passes,
+            "statements": [statement(1, first, "t"), statement(2, second, "t"), statement(3, "TOI", "u"), statement(4, "TOI", "t")],
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn the_last_statement_before_a_pass_says_how_its_table_is() {
+        let table = TableName::new("a", "t");
+        for (methods, pass, expected) in [
+            (["TOI", "TOI"], 0, None),
+            (["TOI", "TOI"], 1, Some(1)),
+            (["TOI", "TOI"], 2, None),
+            (["TOI", "TOI"], 3, Some(2)),
+            (["PT-OSC", "TOI"], 3, None),
+            (["TOI", "PT-OSC"], 3, None),
+        ] {
+            let known = foreseen(&plan(methods), pass);
+            let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));
+            assert_eq!(known, expected.into_iter().collect(), "{methods:?} {pass}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The named locks that make the triggers of a watch refuse writes. A session with each node holds them, so they go with this process.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{ClusterError, Session, quote_text};
+use crate::engine::apply::nodes::Nodes;
+
+/// What this process has done about the watches of its plan.
+#[derive(Default)]
+pub(crate) struct Watcher {
+    pub(crate) fence: Fence,
+    pub(crate) made: BTreeSet<String>,
+    pub(crate) removed: BTreeSet<String>,
+}
+
+/// The locks on all nodes.
+#[derive(Default)]
+pub(crate) struct Fence {
+    /// By node.
+    holders: Vec<Holder>,
+}
+
+#[derive(Default)]
+struct Holder {
+    session: Option<Session>,
+    held: BTreeSet<String>,
+}
+
+impl Fence {
+    /// Takes the lock of this name on every node, also on one that has restarted since.
+    pub(crate) async fn raise(&mut self, nodes: &Nodes, name: &str) -> Result<(), ClusterError> {
+        self.holders.resize_with(nodes.len(), Holder::default);
+        for (node, holder) in self.holders.iter_mut().enumerate() {
+            if let Some(session) = &mut holder.session
+                && session.query("DO 0").await.is_err()
+            {
+                holder.session = None;
+            }
+            let (session, wanted) = match &mut holder.session {
+                Some(_) if holder.held.contains(name) => continue,
+                Some(session) => (session, BTreeSet::from([name.to_owned()])),
+                None => (
+                    holder.session.insert(nodes.session(node).await?),
+                    &holder.held | &BTreeSet::from([name.to_owned()]),
+                ),
+            };
+            for name in wanted {
+                // The session of a process that was killed may hold it for another moment.
+                if session
+                    .query(&format!("SELECT GET_LOCK({}, 5)", quote_text(&name)))
+                    .await?
+                    .scalar::<Option<i64>>()?
+                    != Some(Some(1))
+                {
+                    let why = format!("another session holds the lock `{name}`");
+                    return Err(ClusterError::Interrupted { node: nodes.name(node), why });
+                }
+                holder.held.insert(name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the lock back. A session that does not answer has lost it.
+    pub(crate) async fn lower(&mut self, name: &str) {
+        for holder in &mut self.holders {
+            if let Some(session) = holder.session.as_mut().filter(|_| holder.held.contains(name)) {
+                let _ = session.query(&format!("DO RELEASE_LOCK({})", quote_text(name))).await;
+            }
+            holder.held.remove(name);
+        }
+    }
+
+    /// The sessions, by node and thread.
+    pub(crate) fn threads(&self) -> impl Iterator<Item = (String, u64)> {
+        let sessions = self.holders.iter().filter_map(|holder| holder.session.as_ref());
+        sessions.map(|session| (session.node().to_owned(), u64::from(session.thread_id())))
+    }
+
+    /// Gives all locks back.
+    pub(crate) async fn close(self) {
+        for session in self.holders.into_iter().filter_map(|holder| holder.session) {
+            session.close().await;
+        }
+    }
+}

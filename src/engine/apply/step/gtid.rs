@@ -1,0 +1,80 @@
+//! The GTIDs of statements that run node by node.
+//!
+//! They are in a domain that only this program uses. A number in the cluster's own domain would stop a node that has
+//! `gtid_strict_mode`, and numbers of each node's own would tie a replica to its node.
+
+use serde::{Deserialize, Serialize};
+
+use crate::run::Direction;
+
+/// A GTID of this program's domain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Gtid {
+    pub(crate) domain: u32,
+    pub(crate) server_id: u32,
+    pub(crate) number: u64,
+}
+
+impl Gtid {
+    pub(crate) fn plus(self, count: usize) -> Self {
+        Self { number: self.number + count as u64, ..self }
+    }
+}
+
+/// The GTIDs that are reserved for the statements of one pass, in one direction. They go into the journal before the first is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Reserved {
+    pub(crate) pass: usize,
+    pub(crate) direction: Direction,
+    /// The last GTID before them.
+    pub(crate) after: Gtid,
+    pub(crate) count: usize,
+}
+
+impl Reserved {
+    /// The GTID of the statement at this place of the pass, or of its inverse. Numbers rise in the order in which a node gets them.
+    pub(crate) fn of(&self, place: usize) -> Gtid {
+        self.after.plus(match self.direction {
+            Direction::Forward => place + 1,
+            Direction::Back => self.count - place,
+        })
+    }
+
+    pub(crate) fn last(&self) -> Gtid {
+        self.after.plus(self.count)
+    }
+}
+
+/// The domain for a cluster. Two clusters that replicate to each other must not share one, and people choose small numbers.
+pub(crate) fn domain(cluster_uuid: &str) -> u32 {
+    const FIRST: u32 = 1_000_000_000;
+    let digits = cluster_uuid.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+    FIRST + digits.unwrap_or(0) % FIRST
+}
+
+/// The number that a position such as `0-1-57,7-1-2` has in a domain.
+pub(crate) fn number_in(position: &str, domain: u32) -> u64 {
+    let of_domain = position.split(',').find_map(|gtid| gtid.trim().strip_prefix(&format!("{domain}-")));
+    of_domain.and_then(|rest| rest.split_once('-')?.1.parse().ok()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_read_by_its_domain() {
+        let ours = domain("c4f1a2b3-0000-11f0-8000-000000000000");
+        assert_ne!(ours, domain("c4f1a2b4-0000-11f0-8000-000000000000"));
+        assert_eq!(number_in(&format!("0-1-57,{ours}-2-9,1{ours}-1-3"), ours), 9);
+        assert_eq!((number_in("", ours), number_in("0-1-57", ours)), (0, 0));
+    }
+
+    #[test]
+    fn numbers_rise_on_the_way_back_too() {
+        let after = Gtid { domain: 7, server_id: 1, number: 10 };
+        let forward = Reserved { pass: 0, direction: Direction::Forward, after, count: 2 };
+        let back = Reserved { direction: Direction::Back, after: forward.last(), ..forward };
+        assert_eq!([forward.of(0), forward.of(1), back.of(1), back.of(0)].map(|gtid| gtid.number), [11, 12, 13, 14]);
+    }
+}

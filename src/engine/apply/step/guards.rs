@@ -1,0 +1,236 @@
+//! The triggers that refuse, while nodes hold different schemas, what only one of these can hold.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::blockers::wait_until_clear;
+use super::triggers::{self, needs_toi};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::method::toi;
+use crate::event::Event;
+use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
+use crate::run::{Answer, Direction, Fault, FaultKind, State};
+
+/// How often transactions are looked at that began before the triggers.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Triggers work in the `sql_mode` that they are made in. With these words in it DATE() and CAST() make NULL of a date without a
+/// day, which the column may hold (seen on 10.11.19).
+const ANY_DATE: &str = "\n; SET SESSION sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
+
+/// The triggers of any run on a node: database and name.
+pub(crate) async fn guard_triggers(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
+    let sql = format!(
+        "SELECT trigger_schema, trigger_name FROM information_schema.triggers WHERE LEFT(trigger_name, {}) \
+         = '{GUARD_PREFIX}'",
+        GUARD_PREFIX.len()
+    );
+    session.query(&sql).await?.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
+}
+
+pub(crate) fn is_among(there: &[(String, String)], object: &GuardObject) -> bool {
+    there.iter().any(|(database, name)| *database == object.database && *name == object.name)
+}
+
+/// The guards of the pass, each with the place of its statement.
+fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
+    let statements = cx.statements();
+    statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards.as_ref()?))).collect()
+}
+
+/// Whether a node has every trigger that all need, and every one that only changed nodes can have.
+pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, bool), ClusterError> {
+    let guards = guards_of(cx);
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    let has = |triggers: &[GuardObject]| triggers.iter().all(|trigger| is_among(&there, trigger));
+    Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
+}
+
+/// Makes the triggers that name what only changed nodes have, on this node alone.
+pub(crate) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
+    let done = state.nodes[node].done;
+    for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
+        let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
+        let before = before + ANY_DATE;
+        for trigger in &guards.local {
+            if let Err(error) = triggers::on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
+                return answer(error);
+            }
+        }
+    }
+    Answer::Done
+}
+
+/// Removes from a node what names a column that is about to go.
+pub(crate) async fn unshield(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
+    let guards = guards_of(cx);
+    if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
+        return Ok(());
+    }
+    remove(cx, node, guards.iter().flat_map(|(_, guards)| &guards.local)).await
+}
+
+/// Removes those of these triggers that a node has.
+pub(crate) async fn remove(
+    cx: &mut Context<'_>,
+    node: usize,
+    ours: impl Iterator<Item = &GuardObject>,
+) -> Result<(), ClusterError> {
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    for trigger in ours.filter(|trigger| is_among(&there, trigger)) {
+        triggers::drop_trigger(&mut cx.nodes, node, &trigger.database, &trigger.name, None).await?;
+    }
+    Ok(())
+}
+
+/// A trigger of the pass that is still on some node, in words.
+pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
+    let guards = guards_of(cx);
+    for node in (0..cx.nodes.len()).filter(|_| !guards.is_empty()) {
+        let Ok(observer) = cx.observer(node).await else { continue };
+        let there = guard_triggers(observer).await.unwrap_or_default();
+        if let Some(left) =
+            guards.iter().flat_map(|(_, one)| one.triggers.iter().chain(&one.local)).find(|one| is_among(&there, one))
+        {
+            return Some(format!("node {} still has the trigger {}.{}", cx.name(node), left.database, left.name));
+        }
+    }
+    None
+}
+
+/// Makes the triggers of the pass on every node, and sees that every node has them.
+pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
+    let guards = guards_of(cx);
+    for (place, guards) in &guards {
+        let Some((index, _, before)) = cx.text(*place, Direction::Forward) else {
+            return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
+        };
+        for table in &guards.tables {
+            match toi::send_quietly(cx, index, table.create.clone(), &before).await {
+                Answer::Done => {}
+                other => return other,
+            }
+        }
+        let before = before + ANY_DATE;
+        for node in 0..cx.nodes.len() {
+            if let Err(error) = add_missing(cx, node, &guards.triggers, &before).await {
+                return answer(error);
+            }
+        }
+    }
+    for node in 0..cx.nodes.len() {
+        match guarded(cx, node).await {
+            Ok((true, _)) => {}
+            Ok((false, _)) => {
+                let text = format!("Node {} has not made the triggers that the others have.", cx.name(node));
+                return Answer::Failed(failed(text));
+            }
+            Err(error) => return Answer::Unsure(error.to_string()),
+        }
+    }
+    if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
+        && let Err(answer) = outlive_transactions(cx).await
+    {
+        return answer;
+    }
+    cx.report(Event::Guarded { tables: guards.iter().map(|(_, guards)| guards.table.to_string()).collect() });
+    Answer::Done
+}
+
+/// Makes those of these triggers that a node does not have.
+pub(crate) async fn add_missing(
+    cx: &mut Context<'_>,
+    node: usize,
+    wanted: &[GuardObject],
+    before: &str,
+) -> Result<(), ClusterError> {
+    let there = guard_triggers(cx.observer(node).await?).await?;
+    for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
+        match triggers::on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
+            Err(error) if needs_toi(&error) => {
+                everywhere_or(cx, trigger.create.clone(), before).await?;
+            }
+            done => done?,
+        }
+    }
+    Ok(())
+}
+
+/// Waits until no transaction is left that began before now: it may not see rows that were written before the triggers
+/// were there, and so neither would they.
+async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
+    let deadline = Instant::now() + cx.plan.policy.drain_timeout;
+    for node in 0..cx.nodes.len() {
+        let observer = cx.observer(node).await.map_err(unseen)?;
+        let now: String = observer
+            .query("SELECT CAST(NOW() AS CHAR)")
+            .await
+            .and_then(|rows| rows.scalar())
+            .map_err(unseen)?
+            .unwrap_or_default();
+        let older = format!(
+            "SELECT CAST(MIN(trx_mysql_thread_id) AS CHAR) FROM information_schema.innodb_trx JOIN \
+             information_schema.processlist ON id = trx_mysql_thread_id WHERE trx_started < '{now}' AND user <> 'system user' \
+             AND id <> CONNECTION_ID()"
+        );
+        loop {
+            let observer = cx.observer(node).await.map_err(unseen)?;
+            let found: Option<Option<String>> =
+                observer.query(&older).await.and_then(|rows| rows.scalar()).map_err(unseen)?;
+            let Some(thread) = found.flatten() else { break };
+            if Instant::now() > deadline {
+                let text = format!(
+                    "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
+                    cx.name(node)
+                );
+                return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+            }
+            cx.run.reporter.waiting("Transactions that began before the triggers were there may end first.");
+            sleep(LOOK).await;
+        }
+    }
+    Ok(())
+}
+
+/// Removes the triggers of the pass from every node, and then the tables that they write to.
+pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
+    // Whoever would hold the statements up is waited for: clients would wait with them.
+    match wait_until_clear(cx).await {
+        Answer::Done => {}
+        other => return other,
+    }
+    let guards = guards_of(cx);
+    match remove_guards(cx, &guards).await {
+        Ok(()) => {
+            let tables = guards.iter().map(|(_, guards)| guards.table.to_string()).collect();
+            cx.report(Event::Unguarded { tables });
+            Answer::Done
+        }
+        Err(error) => answer(error),
+    }
+}
+
+async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -> Result<(), ClusterError> {
+    for node in 0..cx.nodes.len() {
+        let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
+        // What rejects rows goes before what lets valid ones pass.
+        remove(cx, node, ours.rev()).await?;
+    }
+    for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
+        let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
+        everywhere_or(cx, drop, "").await?;
+    }
+    Ok(())
+}
+
+/// Sends a statement to all nodes; an error where it is unknown whether it arrived.
+async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
+    match toi::send_quietly(cx, 0, sql, before).await {
+        Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),
+        Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,139 @@
+//! The rows, asked while a conversion window is open: whether a value has come that only one of the two schemas can hold.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::engine::apply::context::Context;
+use crate::engine::planner::CHECK_TIMEOUT;
+use crate::engine::runtime::node_state::{Look, one_of_each};
+use crate::event::Event;
+use crate::run::{Goal, State};
+
+/// So many times what a question may take in a plan it may take here: the nodes serve clients meanwhile, and a run that
+/// stops half-way costs more.
+const MORE_TIME: u32 = 10;
+
+/// After so long somebody wants to know what is waited for.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+
+async fn misfit(
+    connector: &Connector,
+    node: &Node,
+    guards: &[String],
+    limit: Duration,
+) -> Result<Option<String>, ClusterError> {
+    let ask = async |session: &mut Session| {
+        for guard in guards {
+            match session.ask(guard, limit).await {
+                Ok(rows) if rows.is_empty() => {}
+                Ok(_) => {
+                    return Ok(Some(format!(
+                        "A row has a value that fits only one of the two column types. Nodes with the other type would \
+                         cut it. The query that found it: {guard}"
+                    )));
+                }
+                Err(error) if error.is_too_late() => {
+                    return Ok(Some(format!(
+                        "It is unknown whether a row has a value that fits only one of the two column types: node {} \
+                         did not answer within {} s. Resume the run when the node has less load. The query: {guard}",
+                        node.name,
+                        limit.as_secs_f64()
+                    )));
+                }
+                // A statement before it in the pass makes the column, and has not come here yet: it holds no value.
+                Err(error) if error.names_nothing() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    };
+    connector.look(node, ask).await
+}
+
+/// The nodes whose rows are being asked, for the next survey. Each answers with the first value that does not fit, or is not known to.
+#[derive(Default)]
+pub(crate) struct RowChecks(JoinSet<(usize, Result<Option<String>, ClusterError>)>);
+
+impl RowChecks {
+    /// Asks while a node settles: one node for each number of statements that nodes hold. All of them are in service.
+    pub(crate) fn ask_each_schema(&mut self, cx: &Context<'_>, state: &State) {
+        let nodes: BTreeMap<usize, usize> =
+            state.nodes.iter().enumerate().map(|(number, node)| (node.done, number)).collect();
+        self.ask(cx, nodes.into_values());
+    }
+
+    /// The last statement is about to be let go on the last node. RSU is proven, so the node applies nothing more before it:
+    /// what another node holds now is all that can have been cut, and what comes later meets the new type everywhere.
+    pub(crate) fn ask_before_the_last(&mut self, cx: &Context<'_>, state: &State, node: usize, statement: usize) {
+        let all = cx.statements().len();
+        let others: Vec<usize> = (0..state.nodes.len()).filter(|number| *number != node).collect();
+        let is_last = statement + 1 == all && others.iter().all(|other| state.nodes[*other].done == all);
+        if state.method.window().is_there() && state.goal == Goal::Forward && is_last {
+            self.ask(cx, others.into_iter().take(1));
+        }
+    }
+
+    /// Puts the questions of the pass to the rows of these nodes. Nodes of one schema hold the same rows, so one of them is
+    /// enough: a question may read the whole table.
+    fn ask(&mut self, cx: &Context<'_>, nodes: impl IntoIterator<Item = usize>) {
+        let guards = guards(cx);
+        // It reads what the statement has just read and written, however large that is.
+        let limit = (cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * MORE_TIME).max(cx.last_ddl * 2);
+        self.0 = JoinSet::new();
+        for node in nodes.into_iter().filter(|_| !guards.is_empty()) {
+            let (connector, at, guards) = (cx.nodes.connector.clone(), cx.nodes.all[node].clone(), guards.clone());
+            self.0.spawn(async move { (node, misfit(&connector, &at, &guards, limit).await) });
+        }
+    }
+
+    /// Adds the answers of the rows to a survey, and asks them first if that was not done. A run that stops does not wait
+    /// for them, and does not know then what they would have said.
+    pub(crate) async fn collect(
+        &mut self,
+        cx: &mut Context<'_>,
+        state: &State,
+        looks: &mut [Result<Look, ClusterError>],
+    ) {
+        if guards(cx).is_empty() {
+            return;
+        }
+        if state.goal == Goal::Stop {
+            for look in looks.iter_mut().flatten() {
+                look.misfit = Some("The rows were not checked, because the run was stopping.".to_owned());
+            }
+            return;
+        }
+        if self.0.is_empty() {
+            self.ask(cx, one_of_each(looks));
+        }
+        let answers = std::mem::take(&mut self.0).join_all();
+        tokio::pin!(answers);
+        let answers = tokio::select! {
+            biased;
+            answers = &mut answers => answers,
+            () = sleep(NOTICEABLE) => {
+                cx.report(Event::Waiting {
+                    text: "Checking the rows for values that fit only one of the two schemas.".to_owned(),
+                });
+                answers.await
+            }
+        };
+        for (node, found) in answers {
+            match (found, &mut looks[node]) {
+                (Ok(found), Ok(look)) => look.misfit = found,
+                (Err(error), look) => *look = Err(error),
+                (Ok(_), Err(_)) => {}
+            }
+        }
+    }
+}
+
+fn guards(cx: &Context<'_>) -> Vec<String> {
+    let statements = cx.statements();
+    let windows = statements.iter().filter_map(|statement| statement.conversion_window.as_ref());
+    windows.flat_map(|window| window.guards.clone()).collect()
+}

@@ -1,0 +1,141 @@
+//! Whether the cluster can spare a node now: the checks of the stage before each node. A roll may take hours, and what the
+//! plan saw when it began need not hold any more.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::in_use::{DOUBT, InUse, is};
+use crate::cluster::ClusterError;
+use crate::cluster::facts::signs_of_locks;
+use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::planner::{CHECK_TIMEOUT, observe};
+use crate::event::Event;
+use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};
+use crate::plan::facts::{TableName, seen_nodes};
+use crate::run::{Answer, Direction, Fault, FaultKind};
+
+/// How long is waited before the nodes are looked at again.
+const AGAIN: Duration = Duration::from_millis(500);
+
+/// Asks the rows what the plan could not ask them, because its own statements have changed them since.
+pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
+    let limit = cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
+    for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
+        let (_, _, before) = cx.text(0, Direction::Forward)?;
+        let found = async {
+            let mut session = cx.nodes.on_writer().await?;
+            session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
+            for check in &statement.late_checks {
+                let rows = match session.ask(&check.sql, limit).await {
+                    // Another statement of the pass makes the column.
+                    Err(error) if error.names_nothing() => continue,
+                    rows => rows?,
+                };
+                if let Some(row) = rows.iter().next() {
+                    let value = row.get::<Option<String>>(0)?.unwrap_or_default();
+                    let sample = if check.shows_keys { format!(", such as ({value})") } else { String::new() };
+                    return Ok(Some((check.clone(), sample)));
+                }
+            }
+            session.close().await;
+            Ok::<_, ClusterError>(None)
+        };
+        let fault = match found.await {
+            Ok(None) => continue,
+            Ok(Some((check, sample))) => failed(format!(
+                "Statement {} was not sent. There are {}{sample}. Fix them, then run `schema resume`. All of them: {}",
+                statement.index, check.what, check.sql
+            )),
+            Err(error) => {
+                let index = statement.index;
+                let text = format!("Statement {index} was not sent, because the rows could not be checked: {error}");
+                failed_by(&error, text)
+            }
+        };
+        return Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
+    }
+    None
+}
+
+/// Waits until nothing speaks against taking the node out, for as long as a drain may take, where it may pass by itself.
+pub(crate) async fn vet(cx: &mut Context<'_>, node: usize) -> Answer {
+    let started = Instant::now();
+    let answer = spared(cx, node, started).await;
+    cx.seconds.survey += started.elapsed().as_secs_f64();
+    answer
+}
+
+async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
+    let name = cx.name(node);
+    let tables: Vec<TableName> =
+        cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
+    let mut reported = String::new();
+    loop {
+        // As long as the questions take is long enough to see a pause; a longer look follows where there is one.
+        let mut nodes = observe(&cx.nodes.connector, Duration::ZERO, Duration::ZERO).await;
+        nodes.retain(|node| !cx.plan.without.contains(&node.node));
+        let scene = CheckInput {
+            nodes: &nodes,
+            plan: cx.plan,
+            balancers: cx.run.fleet.labels().count(),
+            tables: &tables,
+            leaving: Some(&name),
+            copying: None,
+        };
+        let mut bad = check::run(Stage::BeforeNode, &scene);
+        bad.retain(|finding| finding.verdict >= Verdict::Failed);
+        let mut in_doubt = seen_nodes(&nodes).filter(|(node, facts)| *node == name && !facts.in_use.is_empty());
+        if bad.is_empty() && in_doubt.next().is_some() {
+            match locked(cx, node, &tables).await {
+                Ok(found) => bad.extend(found),
+                Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
+            }
+        }
+        let Some(worst) = bad.iter().map(|finding| finding.verdict).max() else { return Answer::Done };
+        let text = bad.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ");
+        let lasting = bad.iter().any(|finding| !check::may_pass(finding));
+        if lasting || started.elapsed() > cx.plan.policy.drain_timeout {
+            let kind = if worst == Verdict::Unseen { FaultKind::Unobservable } else { FaultKind::Refused };
+            let advice = bad.iter().map(|finding| finding.advice.as_str()).find(|advice| !advice.is_empty());
+            let text = format!("Node {name} was not taken out of service: {text} {}", advice.unwrap_or_default());
+            return Answer::Failed(Fault::new(kind, text.trim_end()));
+        }
+        if reported != text {
+            cx.report(Event::Waiting { text: format!("Before node {name} is taken out of service: {text}") });
+            reported = text;
+        }
+        sleep(AGAIN).await;
+    }
+}
+
+/// Whether somebody holds a table by LOCK TABLES, where running statements hide that from the checks. A drain would end that
+/// session, such as a dump between two of its statements.
+async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Result<Option<Finding>, ClusterError> {
+    let started = Instant::now();
+    let mut watched = InUse::default();
+    loop {
+        let mut signs = signs_of_locks(cx.observer(node).await?).await?;
+        signs.in_use.retain(|one| tables.iter().any(|table| is(table, one)));
+        watched.look(&signs.in_use, &signs.at_work);
+        let Some(((database, table), named)) = watched.tables().min_by_key(|(_, named)| *named) else {
+            return Ok(None);
+        };
+        if started.elapsed() < DOUBT {
+            sleep(DOUBT / 50).await;
+            continue;
+        }
+        let name = cx.name(node);
+        return Ok((!named).then(|| Finding {
+            check: "blockers".to_owned(),
+            verdict: Verdict::Failed,
+            saw: format!(
+                "{database}.{table} is in use all the time on node {name}, and no running statement names it. The \
+                 likely cause is LOCK TABLES."
+            ),
+            node: Some(name),
+            advice: "Wait until it is over, or find the session: INSTALL SONAME 'metadata_lock_info' shows it."
+                .to_owned(),
+        }));
+    }
+}

@@ -1,0 +1,80 @@
+//! A node that is out of rotation has lost the cluster, and does not find it again by itself.
+
+use std::time::{Duration, Instant};
+
+use crate::cluster::{ClusterError, quote_text};
+use crate::engine::apply::context::Context;
+use crate::engine::runtime::node_state::changes_or;
+
+/// How long a node may find its cluster by itself before it is asked to join again.
+pub(crate) const BY_ITSELF: Duration = Duration::from_secs(5);
+
+/// Watches for such a node.
+#[derive(Default)]
+pub(crate) struct Rejoin {
+    /// The node, and since when it is alone.
+    lost: Option<(usize, Instant)>,
+}
+
+impl Rejoin {
+    /// A node whose DDL ended while the others had no quorum stays alone for ever: it was paused when they came back. It is
+    /// made to join again, once nothing runs there and the others are a cluster.
+    pub(crate) async fn look(&mut self, cx: &mut Context<'_>, node: usize) {
+        match self.try_rejoin(cx, node).await {
+            Ok(Some(text)) => cx.hint(text),
+            Ok(None) => {}
+            Err(error) => tracing::info!("It is unknown whether a node has lost the cluster: {error}"),
+        }
+    }
+
+    async fn try_rejoin(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Option<String>, ClusterError> {
+        if cx.nodes.provider(node).await?.primary {
+            self.lost = None;
+            return Ok(None);
+        }
+        let since = match self.lost {
+            Some((lost, since)) if lost == node => since,
+            _ => self.lost.insert((node, Instant::now())).1,
+        };
+        if since.elapsed() < BY_ITSELF {
+            return Ok(None);
+        }
+        let mut others = 0;
+        for other in (0..cx.nodes.len()).filter(|other| *other != node) {
+            others += usize::from(cx.nodes.provider(other).await.is_ok_and(|now| now.primary && now.ready));
+        }
+        if others * 2 < cx.nodes.len() {
+            return Ok(None);
+        }
+        let name = cx.name(node);
+        // Reported once; monitoring then starts over.
+        self.lost = None;
+        let observer = cx.observer(node).await?;
+        let running = format!(
+            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute') AND {} AND ID <> \
+             CONNECTION_ID()",
+            changes_or(&[])
+        );
+        if observer.query(&running).await?.scalar::<u64>()? != Some(0) {
+            return Ok(None);
+        }
+        let address: String =
+            observer.query("SELECT @@GLOBAL.wsrep_cluster_address").await?.scalar()?.unwrap_or_default();
+        // Without the others' addresses it would begin a cluster of its own.
+        if address.split_once("://").is_none_or(|(_, hosts)| hosts.split('?').next().unwrap_or_default().is_empty()) {
+            return Ok(Some(format!(
+                "Node {name} has lost the cluster and does not come back by itself. Run there: SET GLOBAL \
+                 wsrep_cluster_address = 'gcomm://<the other nodes>'."
+            )));
+        }
+        let again = format!("SET GLOBAL wsrep_cluster_address = {}", quote_text(&address));
+        Ok(Some(match observer.query_all(&again).await {
+            Ok(_) => {
+                format!("Node {name} had lost the cluster and did not come back by itself; it was made to join again.")
+            }
+            Err(error) => format!(
+                "Node {name} has lost the cluster and does not come back by itself. Run there: {again}. ({error})"
+            ),
+        }))
+    }
+}

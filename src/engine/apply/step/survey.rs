@@ -1,0 +1,233 @@
+//! A survey: every node is looked at, and where the pass rolls every balancer.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::conversion_window::{self, same_conversions};
+use super::drift::check_definitions;
+use super::guards;
+use super::incompatible_rows::RowChecks;
+use super::turn::Turns;
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, POLL};
+use crate::engine::apply::method::copy;
+use crate::engine::runtime::fingerprint::{Objects, fingerprint, objects};
+use crate::engine::runtime::node_state::{Look, look};
+use crate::plan::Method;
+use crate::plan::facts::TableName;
+use crate::run::{Answer, Goal, Place, Seen, State};
+
+/// How long a survey waits for a node that applies more slowly than the others.
+const LEVEL_WITHIN: Duration = Duration::from_secs(1);
+
+/// The driver of the surveys.
+#[derive(Default)]
+pub(crate) struct Surveyor {
+    pub(crate) rows: RowChecks,
+    /// The tables of which it was said that somebody else has changed them.
+    changed: BTreeSet<TableName>,
+}
+
+impl Surveyor {
+    /// Looks at every node and, where the pass rolls, at every balancer.
+    pub(crate) async fn survey(&mut self, cx: &mut Context<'_>, turns: &mut Turns, state: &State) -> Answer {
+        let started = Instant::now();
+        // A run that was resumed may find its statement still running.
+        if let Some(flight) = &state.flight {
+            turns.keep_drained(cx, flight.node).await;
+        }
+        let statements = cx.statements();
+        let objects = objects(&statements);
+        let mut looks = look_at_nodes(cx, &objects).await;
+        if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
+            match &looks[away] {
+                Err(_) => turns.rejoin.look(cx, away).await,
+                Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
+                    turns.catch_up(cx, away).await;
+                    looks = look_at_nodes(cx, &objects).await;
+                }
+                Ok(_) => {}
+            }
+        }
+        let mut lagging = vec![None; looks.len()];
+        let differ = |looks: &[Result<Look, ClusterError>]| {
+            let mut schemas = looks.iter().flatten().map(|look| &look.schema);
+            schemas.next().is_some_and(|first| schemas.any(|other| other != first))
+        };
+        // What another node has done in a moment, such as the journal's own tables, is done here in a moment.
+        let soon = Instant::now() + LEVEL_WITHIN;
+        let applying = |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied);
+        while looks.iter().flatten().any(applying) && Instant::now() < soon {
+            sleep(POLL).await;
+            looks = look_at_nodes(cx, &objects).await;
+        }
+        let untouched = state.all_hold(0);
+        if (state.method.sent() || untouched) && differ(&looks) {
+            // A node that is slower than the others is none that has ignored the statement, or that differs from them.
+            lagging = wait_for_appliers(cx).await;
+            looks = look_at_nodes(cx, &objects).await;
+        }
+        // The plan checked the rows for the first pass; later passes meet rows that were not checked.
+        let under_way = state.method.sent() || state.flight.is_some();
+        let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
+        // Reading all rows may take long, and a node that has just been emptied is out meanwhile: they were asked before it left.
+        let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
+        if state.method.window().is_there() && !emptied || begins {
+            self.rows.collect(cx, state, &mut looks).await;
+        }
+        // A copy that has begun may have a hidden column there.
+        if begins && !state.method.copy().is_there() {
+            check_definitions(cx, &mut self.changed, &mut looks).await;
+        }
+        let setting = conversion_window::setting(cx);
+        let mut seen: Vec<Seen> = looks.iter().map(|look| seen_of(cx, look, &looks, setting.as_deref())).collect();
+        if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
+            for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
+                it.unreachable
+                    .iter_mut()
+                    .for_each(|why| why.push_str(&conversion_window::way_back_in(&node.name, &setting)));
+            }
+        }
+        for (it, why) in seen.iter_mut().zip(lagging) {
+            it.busy = it.busy.take().or(why);
+        }
+        for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
+            it.remembered = turns.out.contains_key(&node.name);
+        }
+        if state.method.copy().is_there() {
+            for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
+                match copy::is_swapped(cx, node).await {
+                    Ok(swapped) => it.swapped = swapped,
+                    Err(error) => it.unreachable = Some(error.to_string()),
+                }
+            }
+        }
+        if state.method.guards().is_there() {
+            for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
+                match guards::guarded(cx, node).await {
+                    Ok((guarded, shielded)) => (it.guarded, it.shielded) = (guarded, shielded),
+                    Err(error) => it.unreachable = Some(error.to_string()),
+                }
+            }
+        }
+        let rolls = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rsu);
+        let differ = seen.windows(2).any(|pair| pair[0].schema != pair[1].schema);
+        if rolls || differ || state.nodes.iter().any(|node| !node.in_service()) {
+            look_at_balancers(cx, turns, &mut seen).await;
+        }
+        let took = started.elapsed();
+        cx.seconds.survey += took.as_secs_f64();
+        Answer::Survey { seen, millis: u64::try_from(took.as_millis()).unwrap_or(u64::MAX) }
+    }
+}
+
+async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
+    let connector = &cx.nodes.connector;
+    let nodes = cx.nodes.observers.iter_mut().zip(&cx.nodes.all);
+    join_all(nodes.map(|(observer, node)| look(observer, connector, node, objects))).await
+}
+
+/// Waits a moment for the nodes that have not applied what another one has by now. Those that still have not, in
+/// words. A definition changes a little before `wsrep_last_committed` does, so this is asked after the schemas were
+/// read.
+async fn wait_for_appliers(cx: &mut Context<'_>) -> Vec<Option<String>> {
+    let mut reached = Vec::new();
+    for node in 0..cx.nodes.len() {
+        reached.push(cx.nodes.last_committed(node).await.ok());
+    }
+    let target = reached.iter().flatten().max().copied().unwrap_or_default();
+    let deadline = Instant::now() + LEVEL_WITHIN;
+    let mut lagging = vec![None; reached.len()];
+    for (node, mut at) in reached.into_iter().enumerate() {
+        while at.is_some_and(|at| at < target) && Instant::now() < deadline {
+            sleep(POLL).await;
+            at = cx.nodes.last_committed(node).await.ok();
+        }
+        if let Some(at) = at.filter(|at| *at < target) {
+            lagging[node] = Some(format!("write sets up to {target} are to be applied, and it stands at {at}."));
+        }
+    }
+    lagging
+}
+
+fn seen_of(
+    cx: &Context<'_>,
+    look: &Result<Look, ClusterError>,
+    all: &[Result<Look, ClusterError>],
+    setting: Option<&str>,
+) -> Seen {
+    let look = match look {
+        Ok(look) => look,
+        Err(error) => {
+            let hint = error.hint().map_or(String::new(), |hint| format!(" {hint}"));
+            return Seen { unreachable: Some(format!("{error}{hint}")), ..Seen::default() };
+        }
+    };
+    let it = &look.provider;
+    let together = all.iter().flatten().all(|other| other.provider.cluster_uuid == it.cluster_uuid);
+    let size = u64::try_from(cx.nodes.len()).unwrap_or(u64::MAX);
+    Seen {
+        unreachable: None,
+        primary: it.primary && it.ready,
+        complete: together && it.cluster_size >= size,
+        synced: it.state == 4,
+        desync: it.desync,
+        serving: true,
+        remembered: false,
+        busy: look.busy.as_ref().map(|busy| busy.text.clone()).or_else(|| {
+            (it.osu_method != "TOI").then(|| {
+                format!("the global wsrep_OSU_method is {}: every DDL there would stay on that node.", it.osu_method)
+            })
+        }),
+        schema: Some(look.schema.clone()),
+        conversions: Some(it.conversions.clone()),
+        windowed: setting.is_some_and(|setting| same_conversions(setting, &it.conversions)),
+        guarded: false,
+        shielded: false,
+        misfit: look.misfit.clone(),
+        swapped: false,
+    }
+}
+
+async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [Seen]) {
+    if cx.run.fleet.labels().next().is_none() {
+        // No balancer shows a drain, so a node is out from its drain until it is admitted.
+        return seen.iter_mut().for_each(|it| it.serving = !it.remembered);
+    }
+    for (label, view) in cx.run.fleet.observe_patiently().await {
+        match view {
+            Ok(view) => {
+                for (node, it) in cx.nodes.all.iter().zip(seen.iter_mut()) {
+                    it.serving &= view.node(&node.name).is_some_and(|node| node.standing.is_usable());
+                }
+            }
+            Err(error) => {
+                for it in seen.iter_mut() {
+                    it.unreachable.get_or_insert(format!(
+                        "the balancer {label} does not say where the nodes are: {}",
+                        error.message
+                    ));
+                }
+            }
+        }
+    }
+    for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| !it.serving) {
+        it.serving = turns.admit_again(cx, node).await;
+    }
+}
+
+/// Reads the fingerprint of the pass's objects on one node.
+pub(crate) async fn compare(cx: &mut Context<'_>, node: usize) -> Answer {
+    let objects = objects(&cx.statements());
+    let read = match cx.observer(node).await {
+        Ok(observer) => fingerprint(observer, &objects).await,
+        Err(error) => Err(error),
+    };
+    match read {
+        Ok(schema) => Answer::Fingerprint(schema),
+        Err(error) => Answer::Unsure(error.to_string()),
+    }
+}

@@ -1,0 +1,248 @@
+//! Triggers are made and removed on each node by a statement of its own, outside of replication.
+//!
+//! In TOI the server certifies such a statement without the trigger's table. Another applier may then write rows of that table
+//! at the same time. Both wait for each other, and with them the whole cluster, until a node is killed ("MDL BF-BF conflict";
+//! seen with MariaDB 10.11.19).
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::binlog;
+use super::gtid::Gtid;
+use crate::cluster::ClusterError;
+use crate::ddl::ast::{Kind, ObjectName};
+use crate::ddl::parse;
+use crate::engine::apply::context::{Context, failed_by};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::scratch::session::unreplicated;
+use crate::event::Event;
+use crate::run::Answer;
+use crate::server_error;
+use crate::sql::{Dialect, quote_name, with_definer, without_secrets};
+
+/// How long a statement may try to get its table on one node.
+const LOCAL: Duration = Duration::from_secs(60);
+/// How long it waits for its table at a time, at first.
+///
+/// Nobody can write to the table meanwhile. A client's write may wait for one of another node that is to be applied before it, and
+/// that one waits for the statement, which waits for the client: nothing moves until the statement gives up. The writes of a
+/// cluster stood for 940 ms with `lock_wait_timeout = 1`, and for 12 ms with this (10.11.19, four clients).
+const WAIT: Duration = Duration::from_millis(20);
+/// How often a node is asked whether a trigger is gone.
+const ATTEMPTS: usize = 5;
+
+/// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
+pub(crate) fn needs_toi(error: &ClusterError) -> bool {
+    error.code() == Some(server_error::SPECIFIC_ACCESS_DENIED_ERROR) || error.is_read_only()
+}
+
+/// Whose trigger it is, and what belongs before the statement for it.
+struct Owner {
+    account: String,
+    before: String,
+}
+
+/// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
+/// was done: the account may not run it outside of replication, or the client's text is in another character set.
+pub(crate) async fn on_each_node(
+    cx: &mut Context<'_>,
+    statement: usize,
+    sql: &str,
+    before: &str,
+    database: Option<&str>,
+) -> Option<Answer> {
+    let owner = match owner(cx).await {
+        Ok(owner) => owner?,
+        Err(error) => return Some(Answer::Failed(error.into())),
+    };
+    let dialect = cx.plan.dialect();
+    let tree = parse(sql, dialect);
+    let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
+    let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
+    let sql = with_definer(sql, dialect, &owner.account);
+    let before = format!("{}{before}", owner.before);
+    cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
+    let started = Instant::now();
+    let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
+    for node in 0..cx.nodes.len() {
+        // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
+        let there = match dropped {
+            Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await.map(|table| table.is_some()),
+            None => Ok(false),
+        };
+        outcome = match (there, dropped) {
+            (Err(error), _) => Err(error),
+            (Ok(true), Some((database, name))) => drop_trigger(&mut cx.nodes, node, database, name, gtid).await,
+            _ => on_node(&mut cx.nodes, node, &before, &sql, gtid).await,
+        };
+        if outcome.is_err() {
+            break;
+        }
+    }
+    Some(ended_everywhere(cx, statement, started, outcome, true))
+}
+
+/// The end of a statement for all nodes. `reported` says whether it is reported.
+pub(crate) fn ended_everywhere(
+    cx: &mut Context<'_>,
+    statement: usize,
+    started: Instant,
+    outcome: Result<(), ClusterError>,
+    reported: bool,
+) -> Answer {
+    let seconds = started.elapsed().as_secs_f64();
+    cx.seconds.toi += seconds;
+    if reported {
+        let error = outcome.as_ref().err().map(ToString::to_string);
+        cx.report(Event::ToiFinished { statement, seconds, error });
+    }
+    match outcome {
+        Ok(()) => Answer::Done,
+        Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
+        Err(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
+    }
+}
+
+/// The account that would own the trigger if the writer got the statement in TOI.
+async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
+    if !binlog::may_run_locally(&cx.nodes).await? {
+        return Ok(None);
+    }
+    let mut session = cx.nodes.on_writer().await?;
+    let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
+    session.close().await;
+    let (account, before) = match &cx.request.client {
+        None => (account, String::new()),
+        Some(client) => match client.identity().await? {
+            Some((account, collation)) => (Some(account), format!("; SET collation_connection = {collation}")),
+            None => return Ok(None),
+        },
+    };
+    let account = account.unwrap_or_default();
+    let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
+    Ok(Some(Owner { account: format!("{}@{}", quote_name(user), quote_name(host)), before }))
+}
+
+/// Drops a trigger on one node, outside of replication, if it is there.
+///
+/// An applier that ends DROP TRIGGER at the wrong moment leaves the trigger without the file that names its table: it works on,
+/// and no DROP finds it (seen on 10.11.19). The same name on another table of the database brings the file back, and then the
+/// trigger can be replaced and dropped.
+pub(crate) async fn drop_trigger(
+    nodes: &mut Nodes,
+    node: usize,
+    database: &str,
+    trigger: &str,
+    gtid: Option<Gtid>,
+) -> Result<(), ClusterError> {
+    let name = format!("{}.{}", quote_name(database), quote_name(trigger));
+    let drop = format!("DROP TRIGGER IF EXISTS {name}");
+    match on_node(nodes, node, "", &drop, gtid).await {
+        // Where another node was quicker, this does nothing.
+        Err(error) if needs_toi(&error) => {
+            let mut session = nodes.session(if error.is_read_only() { nodes.writer } else { node }).await?;
+            session.execute(&drop, None).await?;
+            session.close().await;
+            return Ok(());
+        }
+        done => done?,
+    }
+    for _ in 0..ATTEMPTS {
+        let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(()) };
+        let table = format!("{}.{}", quote_name(database), quote_name(&table));
+        let create =
+            |on: &str| format!("CREATE OR REPLACE TRIGGER {name} BEFORE INSERT ON {on} FOR EACH ROW BEGIN END");
+        for sql in [
+            format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
+            create(&name),
+            create(&table),
+            drop.clone(),
+            format!("DROP TABLE IF EXISTS {name}"),
+        ] {
+            on_node(nodes, node, "", &sql, None).await?;
+        }
+    }
+    let why = format!("The trigger {name} is still there after it was dropped.");
+    Err(ClusterError::Interrupted { node: nodes.name(node), why })
+}
+
+/// The table of a trigger on one node. `None` where the trigger is not.
+pub(crate) async fn table_of(
+    nodes: &mut Nodes,
+    node: usize,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<String>, ClusterError> {
+    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? LIMIT 1";
+    nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
+}
+
+/// A query that opens the table of a statement about a trigger.
+async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
+    let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
+    let table = match (tree.kind, &tree.objects[..]) {
+        (Kind::CreateTrigger, [_, table, ..]) => {
+            Some((table.database.clone().map(|name| name.value), table.name.value.clone()))
+        }
+        (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
+            let table = table_of(nodes, node, &database.value, &name.value).await?;
+            table.map(|table| (Some(database.value.clone()), table))
+        }
+        _ => None,
+    };
+    Ok(table.map(|(database, table)| {
+        let database = database.map_or_else(String::new, |name| quote_name(&name) + ".");
+        format!("SELECT 1 FROM {database}{} LIMIT 0", quote_name(&table))
+    }))
+}
+
+/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again. Without a
+/// `gtid` it stays out of the binary log.
+pub(crate) async fn on_node(
+    nodes: &mut Nodes,
+    node: usize,
+    before: &str,
+    sql: &str,
+    gtid: Option<Gtid>,
+) -> Result<(), ClusterError> {
+    /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
+    const TRY_AGAIN: [u16; 4] = [
+        server_error::LOCK_WAIT_TIMEOUT,
+        server_error::LOCK_DEADLOCK,
+        server_error::QUERY_INTERRUPTED,
+        server_error::STATEMENT_TIMEOUT,
+    ];
+    let deadline = Instant::now() + LOCAL;
+    let mut wait = WAIT;
+    let open = opening(nodes, node, sql).await?;
+    loop {
+        let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
+        session.query_all(&format!("SELECT 1{before}")).await?;
+        let attempt = async {
+            // A server that is stopped while it reads the table's triggers takes them for broken, and keeps the table so for its
+            // clients. What was opened before is not read again.
+            if let Some(open) = &open {
+                session.query(open).await?;
+            }
+            if let Some(gtid) = gtid {
+                binlog::log_next(&mut session, gtid).await?;
+            }
+            session.query(&format!("SET SESSION max_statement_time = {}", wait.as_secs_f64())).await?;
+            session.execute(sql, Some(LOCAL)).await
+        };
+        match attempt.await {
+            Ok(_) => {
+                session.close().await;
+                return Ok(());
+            }
+            Err(error) if error.code().is_some_and(|code| TRY_AGAIN.contains(&code)) && Instant::now() < deadline => {
+                // Writers have as long as they had to wait.
+                sleep(wait).await;
+                // A slow node needs longer for the statement itself.
+                wait = wait.mul_f64(1.5).min(Duration::from_secs(1));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}

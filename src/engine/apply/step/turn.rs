@@ -1,0 +1,336 @@
+//! The turn of one node around its statement: drain, desync, catch up, admit, settle. It belongs to no method: TOI needs it too, to
+//! repair a node that has ignored a statement.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::incompatible_rows::RowChecks;
+use super::rejoin::{BY_ITSELF, Rejoin};
+use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, POLL, failed};
+use crate::engine::runtime::drain::{self, Ready};
+use crate::engine::runtime::node_state::provider;
+use crate::engine::runtime::signals::Stop;
+use crate::event::Event;
+use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
+
+/// How often progress is reported.
+const PROGRESS: Duration = Duration::from_millis(500);
+/// How long a node may stand still while it catches up.
+const STANDSTILL: Duration = Duration::from_secs(120);
+/// How long a node may take from `wsrep_desync=OFF` to Synced.
+const SYNCED_WITHIN: Duration = Duration::from_secs(60);
+
+/// The driver of the turns.
+#[derive(Default)]
+pub(crate) struct Turns {
+    /// What the balancers held for each node that is out. It goes into the journal.
+    pub(crate) out: BTreeMap<String, FleetSaved>,
+    pub(crate) rejoin: Rejoin,
+    /// What the balancers held for the nodes that are back.
+    returned: BTreeMap<String, FleetSaved>,
+    /// It was said that a balancer has other settings than at the beginning.
+    settings_reported: bool,
+}
+
+impl Turns {
+    /// Remembers what is in the balancers for a node, so that it is in the journal before it is changed.
+    pub(crate) async fn remember(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+        let name = cx.name(node);
+        if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
+            let saved = cx.run.fleet.remember(&name).await.map_err(|error| {
+                let kind = match error.trouble {
+                    Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
+                    _ => FaultKind::Refused,
+                };
+                Fault { kind, ..balancer_fault(cx, error) }
+            })?;
+            entry.insert(saved);
+        }
+        Ok(())
+    }
+
+    /// Takes a node out of every balancer and proves that no client is left on it. Asked to stop, it ends between the two.
+    pub(crate) async fn drain(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
+        let (started, name) = (Instant::now(), cx.name(node));
+        let saved =
+            self.out.get_mut(&name).ok_or_else(|| failed("The balancer state of the node was not recorded."))?;
+        if stop.is_asked.get() {
+            return Ok(Answer::Cancelled);
+        }
+        if let Some(standby) = read_only_standby(cx, node) {
+            set_read_only(cx, standby, false).await?;
+        }
+        drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(cx, error))?;
+        let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
+        cx.seconds.drain += drain::report_drained(&cx.run, &name, started, &emptied);
+        Ok(Answer::Done)
+    }
+
+    /// Remembers what is in the balancers for a standby, if it has clients of the writer.
+    pub(crate) async fn remember_stand_in(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+        let Some(writer) = &cx.plan.writer else { return Ok(()) };
+        let traffic = cx.run.fleet.traffic_patiently().await.map_err(|error| balancer_fault(cx, error))?;
+        if traffic.stands_in(&cx.name(node), &writer.node) { self.remember(cx, node).await } else { Ok(()) }
+    }
+
+    /// Leaves a standby as it was before the writer's turn. A drain sends the writer's clients back.
+    pub(crate) async fn hand_back(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
+        let (name, is_drained) = (cx.name(node), self.out.contains_key(&cx.name(node)));
+        let Some(writer) = &cx.plan.writer else { return Ok(Answer::Done) };
+        if is_drained {
+            cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
+            self.drain(cx, node, stop).await?;
+        }
+        if writer.read_only_standby.as_ref() == Some(&name) {
+            set_read_only(cx, node, true).await?;
+        }
+        if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
+    }
+
+    /// A balancer that was reloaded has forgotten the drain, and sends clients to a node that answers no COMMIT. It is set again.
+    pub(crate) async fn keep_drained(&mut self, cx: &mut Context<'_>, node: usize) {
+        let Some(saved) = self.out.get_mut(&cx.name(node)) else { return };
+        match drain::keep_drained(&mut cx.run, saved).await {
+            Ok(_) => {}
+            Err(error) if error.trouble == Trouble::Settings => {
+                cx.run.drain_was_lost = true;
+                if !std::mem::replace(&mut self.settings_reported, true) {
+                    cx.hint(format!("The configuration of a load balancer was changed: {error}"));
+                }
+            }
+            // One that cannot be seen for a moment is asked again soon.
+            Err(error) => tracing::debug!("The drain of {} could not be confirmed: {error}", saved.node),
+        }
+    }
+
+    /// Why the drained node is no longer known to be empty: sessions that have come to it would hang in COMMIT. On the way
+    /// back the statement is sent all the same: a node that stays as it is would keep them away from their data for longer.
+    pub(crate) async fn came_back(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: usize,
+        direction: Direction,
+        stop: &Stop,
+    ) -> Result<Option<String>, Fault> {
+        let saved = self.out.get_mut(&cx.name(node)).filter(|_| direction == Direction::Forward);
+        let Some(saved) = saved else { return Ok(None) };
+        match cx.run.fleet.still_empty(saved).await {
+            Ok(watch) => {
+                cx.run.drain_was_lost |= !watch.repaired.is_empty();
+                watch.repaired.into_iter().for_each(|text| cx.hint(text));
+            }
+            // The sessions came while the drain was lost, and not because of the balancer's settings.
+            Err(error) if cx.run.drain_was_lost && error.trouble == Trouble::NotObeyed => {}
+            Err(error) => return Ok(Some(error.with_hints())),
+        }
+        if !std::mem::take(&mut cx.run.drain_was_lost) {
+            return Ok(None);
+        }
+        match wait_until_empty(cx, node, saved, stop).await {
+            Ok(emptied) => Ok(emptied.is_none().then(|| "It was asked to stop.".to_owned())),
+            Err(fault) => Err(Fault { kind: FaultKind::Refused, ..fault }),
+        }
+    }
+
+    /// Waits for an empty receive queue, sets `wsrep_desync=OFF` and waits for Synced.
+    pub(crate) async fn catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
+        let started = Instant::now();
+        match self.try_catch_up(cx, node).await {
+            Ok(queue) => {
+                let seconds = started.elapsed().as_secs_f64();
+                cx.seconds.catch_up += seconds;
+                cx.report(Event::CaughtUp { node: cx.name(node), seconds, queue });
+                Answer::Done
+            }
+            Err(error) if matches!(error, ClusterError::Interrupted { .. } | ClusterError::Connect { .. }) => {
+                Answer::Unsure(error.to_string())
+            }
+            Err(error) => Answer::Failed(error.into()),
+        }
+    }
+
+    async fn try_catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
+        let mut longest = 0;
+        let mut empty = 0;
+        let mut moved = (0, Instant::now());
+        let mut reported = Instant::now();
+        let mut next = Instant::now();
+        loop {
+            if Instant::now() >= next {
+                self.keep_drained(cx, node).await;
+                next = Instant::now() + PROGRESS;
+            }
+            let now = cx.nodes.provider(node).await?;
+            if !now.primary {
+                let why = "it has lost the other nodes".to_owned();
+                return Err(ClusterError::Interrupted { node: cx.name(node), why });
+            }
+            longest = longest.max(now.recv_queue);
+            empty = if now.recv_queue == 0 { empty + 1 } else { 0 };
+            if empty >= 2 {
+                break;
+            }
+            if now.last_committed != moved.0 {
+                moved = (now.last_committed, Instant::now());
+            }
+            if moved.1.elapsed() > STANDSTILL {
+                return Err(ClusterError::Unsupported(format!(
+                    "Node {} has applied nothing for {} s. {} write sets wait there.",
+                    cx.name(node),
+                    STANDSTILL.as_secs(),
+                    now.recv_queue
+                )));
+            }
+            if now.recv_queue > 0 && reported.elapsed() > PROGRESS {
+                reported = Instant::now();
+                cx.report(Event::CatchUpProgress { node: cx.name(node), queue: now.recv_queue });
+            }
+            sleep(POLL).await;
+        }
+        set_desync(cx, node, false).await?;
+        let since = Instant::now();
+        loop {
+            let now = cx.nodes.provider(node).await?;
+            if now.state == 4 && now.ready && now.desync_count == 0 {
+                return Ok(longest);
+            }
+            if since.elapsed() > SYNCED_WITHIN {
+                return Err(ClusterError::Unsupported(format!(
+                    "Node {} has not become Synced within {} s after wsrep_desync=OFF (wsrep_desync_count is {}).",
+                    cx.name(node),
+                    SYNCED_WITHIN.as_secs(),
+                    now.desync_count
+                )));
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Puts a node back in every balancer and waits until it serves.
+    pub(crate) async fn admit(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Answer, Fault> {
+        let (started, name) = (Instant::now(), cx.name(node));
+        let Some(saved) = self.out.get(&name).cloned() else {
+            // Nothing was changed, or the state to restore is unknown.
+            return match cx.run.fleet.serves(&name).await.map_err(|error| balancer_fault(cx, error))? {
+                true => Ok(Answer::Done),
+                false => Err(failed(format!(
+                    "Node {name} is out of rotation, and the journal does not hold what was there before."
+                ))),
+            };
+        };
+        let ready = self.wait_until_ready(cx, node).await.map_err(failed)?;
+        drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(cx, error))?;
+        cx.seconds.admit += drain::report_admitted(&cx.run, &name, started);
+        self.returned.extend(self.out.remove_entry(&name));
+        Ok(Answer::Done)
+    }
+
+    /// A balancer that was reloaded may have taken the state of its servers from an old file, in which a node is out that was put
+    /// back since. Returns whether it serves again. Another node may be out meanwhile, so the run's own state stays as it is.
+    pub(crate) async fn admit_again(&mut self, cx: &mut Context<'_>, node: usize) -> bool {
+        let name = cx.name(node);
+        let Some(saved) = self.returned.get(&name).filter(|_| !self.out.contains_key(&name)).cloned() else {
+            return false;
+        };
+        if !cx.run.fleet.is_shut_again(&saved).await.unwrap_or(false)
+            || self.wait_until_ready(cx, node).await.is_err()
+            || cx.run.fleet.admit(&saved).await.is_err()
+        {
+            return false;
+        }
+        cx.hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
+        cx.run.fleet.wait_until_served(&saved).await.is_ok()
+    }
+
+    /// Waits until the node may have clients again, as long as the policy lets a drain take.
+    async fn wait_until_ready(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Ready, String> {
+        let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(BY_ITSELF * 2));
+        drain::wait_until_ready(&connector, &cx.name(node), within, async || self.rejoin.look(cx, node).await).await
+    }
+}
+
+/// A balancer's error as the run shows it: what is left behind and what helps come as hints.
+fn balancer_fault(cx: &Context<'_>, error: Error) -> Fault {
+    let fault = failed(error.to_string());
+    error.advice().into_iter().for_each(|hint| cx.hint(hint));
+    fault
+}
+
+/// Waits until no client is left on a drained node. `None` where the run was asked to stop.
+async fn wait_until_empty(
+    cx: &mut Context<'_>,
+    node: usize,
+    saved: &mut FleetSaved,
+    stop: &Stop,
+) -> Result<Option<Emptied>, Fault> {
+    let aside = cx.request.aside.iter().filter(|(at, _)| *at == saved.node).map(|(_, thread)| *thread).collect();
+    let session = cx.nodes.observer(node).await?;
+    let emptied = tokio::select! {
+        biased;
+        () = stop.asked() => return Ok(None),
+        emptied = drain::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
+    };
+    emptied.map(Some).map_err(|error| balancer_fault(cx, error))
+}
+
+/// The standby with `read_only` that takes the writes during this node's turn.
+fn read_only_standby(cx: &Context<'_>, node: usize) -> Option<usize> {
+    let standby = cx.plan.writer.as_ref().filter(|writer| writer.node == cx.name(node))?.read_only_standby.as_ref()?;
+    cx.plan.nodes.iter().position(|name| name == standby)
+}
+
+async fn set_read_only(cx: &mut Context<'_>, node: usize, on: bool) -> Result<(), ClusterError> {
+    let word = if on { "ON" } else { "OFF" };
+    cx.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
+    cx.hint(format!("read_only is {word} on {} now.", cx.name(node)));
+    Ok(())
+}
+
+/// Sets `wsrep_desync=ON`.
+pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
+    let started = Instant::now();
+    let answer = set_desync(cx, node, true).await;
+    cx.seconds.prove += started.elapsed().as_secs_f64();
+    match answer {
+        Ok(()) => Answer::Done,
+        Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
+        Err(error) => Answer::Failed(error.into()),
+    }
+}
+
+async fn set_desync(cx: &mut Context<'_>, node: usize, on: bool) -> Result<(), ClusterError> {
+    let observer = cx.observer(node).await?;
+    let word = if on { "ON" } else { "OFF" };
+    observer.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await?;
+    let now = provider(observer).await?;
+    if now.desync != on || (on && now.desync_count == 0) {
+        return Err(ClusterError::Unsupported(format!(
+            "Node {} accepted wsrep_desync={word}, but shows another value.",
+            observer.node()
+        )));
+    }
+    Ok(())
+}
+
+/// Waits while a node that is back serves. In a window the rows are asked at the end of that time instead of after it:
+/// the statement has read and written the table, so a question that only reads it takes no longer.
+pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usize, state: &State) -> Answer {
+    let time = cx.plan.policy.settle;
+    if state.goal == Goal::Stop || time.is_zero() {
+        return Answer::Done;
+    }
+    cx.report(Event::Settling { node: cx.name(node), seconds: time.as_secs_f64() });
+    let end = sleep(time);
+    if state.method.window().is_there() {
+        sleep(time.saturating_sub(cx.last_ddl)).await;
+        rows.ask_each_schema(cx, state);
+    }
+    end.await;
+    cx.seconds.settle += time.as_secs_f64();
+    Answer::Done
+}

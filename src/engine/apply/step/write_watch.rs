@@ -1,0 +1,182 @@
+//! Watches at work: their triggers are made and removed, fences go up and down, and backfills are replayed on what clients have written.
+
+use super::guards;
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, answer, failed, failed_by};
+use crate::engine::apply::method::backfill::replay;
+use crate::plan::{Method, Plan, WRITTEN_KEYS, Watch};
+use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
+
+const WRITTEN_COLUMNS: &str =
+    "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
+/// Literals in the triggers are as SHOW CREATE TABLE prints them.
+pub(crate) const PLAIN_MODE: &str = "; SET SESSION sql_mode = ''";
+
+/// Every watch, with the statement at which it ends.
+fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
+    plan.statements.iter().flat_map(|statement| statement.watches.iter().map(|watch| (statement.index, watch)))
+}
+
+/// The last statement of the pass before, and that of the present one.
+fn bounds(cx: &Context<'_>) -> (usize, usize) {
+    let last = |pass: Option<usize>| cx.plan.passes.get(pass?)?.statements.last().copied();
+    (last(cx.pass.checked_sub(1)).unwrap_or(0), last(Some(cx.pass)).unwrap_or(usize::MAX))
+}
+
+/// Before a pass: removes the watches that have ended, and makes those that begin. Why that failed, where it did.
+pub(crate) async fn begin(cx: &mut Context<'_>) -> Option<Answer> {
+    try_begin(cx).await.err().map(answer)
+}
+
+async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    /// The migration locks a view, or a table that it has dropped.
+    const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
+    let (passed, last) = bounds(cx);
+    remove(cx, passed).await?;
+    let live: Vec<&Watch> =
+        all(cx.plan).filter(|(until, it)| *until > passed && it.from <= last).map(|(_, it)| it).collect();
+    raise(cx, live.iter().filter(|watch| watch.replay.is_none()).copied()).await?;
+    for watch in live.into_iter().filter(|watch| watch.from > passed) {
+        if cx.watcher.made.contains(&watch.name) {
+            continue;
+        }
+        if watch.records {
+            cx.own_table(WRITTEN_KEYS, WRITTEN_COLUMNS).await?;
+        }
+        for node in 0..cx.nodes.len() {
+            match guards::add_missing(cx, node, &watch.triggers, PLAIN_MODE).await {
+                Err(error) if !watch.records && error.code().is_some_and(|code| NO_TABLE.contains(&code)) => {}
+                made => made?,
+            }
+        }
+        cx.watcher.made.insert(watch.name.clone());
+        // What other nodes have written without the triggers is here before the first row is read.
+        cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+    }
+    Ok(())
+}
+
+async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
+    for watch in watches {
+        cx.watcher.fence.raise(&cx.nodes, &watch.name).await?;
+        // No drain waits for its sessions.
+        let new: Vec<_> = cx.watcher.fence.threads().filter(|thread| !cx.request.aside.contains(thread)).collect();
+        cx.request.aside.extend(new);
+    }
+    Ok(())
+}
+
+/// The watches that end with the present pass and record writes.
+fn ending<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
+    cx.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
+}
+
+/// Whether the pass is a statement in TOI for which the last writes are caught up behind a fence.
+pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
+    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && !ending(cx).is_empty()
+}
+
+/// Replays the backfills that the pass rests on. With `last`, no more such writes are let in. Why that failed, where it did.
+pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer> {
+    let refused = |fault: Fault| Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
+    if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.again).next().filter(|_| !last) {
+        cx.hint(format!(
+            "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
+            again.statement
+        ));
+    }
+    let watches = ending(cx);
+    if last && let Err(error) = close(cx, &watches).await {
+        return Some(answer(error));
+    }
+    for watch in watches {
+        let from = watch.from;
+        match replay::written(cx, watch).await {
+            Ok(0) => {}
+            Ok(rows) if watch.replay.is_some() => {
+                cx.hint(format!("Clients have written {rows} row(s) since statement {from}. It was replayed on them."));
+            }
+            Ok(rows) => {
+                return refused(failed(format!(
+                    "Clients have written {rows} row(s) of {} while the run stood still. Statement {from} has not seen \
+                     them, and the next statement would lose them. End the run with `schema abort`, bring the rows over, \
+                     and apply the rest.",
+                    watch.table
+                )));
+            }
+            Err(error) if error.code().is_none() => return Some(answer(error)),
+            Err(error) => {
+                let text = format!(
+                    "Statement {from} failed on a row that a client has written since: {error} Correct the row, then run \
+                     `schema resume`."
+                );
+                return refused(failed_by(&error, text));
+            }
+        }
+    }
+    None
+}
+
+/// Raises the fences, and waits for the writes that have passed them to commit.
+async fn close(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterError> {
+    raise(cx, watches.iter().copied()).await?;
+    let sql = format!("SELECT COUNT(*) FROM {}.{WRITTEN_KEYS} LOCK IN SHARE MODE", cx.run.writer.database());
+    for node in 0..cx.nodes.len() {
+        cx.observer(node).await?.query(&sql).await?;
+    }
+    Ok(())
+}
+
+/// After a pass, or when it cannot go on: lets clients write again where a watch ends with it.
+pub(crate) async fn lower(cx: &mut Context<'_>) {
+    let (_, last) = bounds(cx);
+    for (_, watch) in all(cx.plan).filter(|(until, _)| *until <= last) {
+        cx.watcher.fence.lower(&watch.name).await;
+    }
+}
+
+/// Removes the triggers of the watches that end at this statement or before it.
+async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError> {
+    // Two locks of one table have the same triggers.
+    let (ended, later): (Vec<_>, Vec<_>) = all(cx.plan).partition(|(until, _)| *until <= passed);
+    let is_needed = |watch: &Watch| later.iter().any(|(_, it)| it.name == watch.name && it.from <= passed);
+    for (until, watch) in ended {
+        if is_needed(watch) || cx.watcher.removed.contains(&format!("{} {until}", watch.name)) {
+            continue;
+        }
+        cx.watcher.fence.lower(&watch.name).await;
+        for node in 0..cx.nodes.len() {
+            guards::remove(cx, node, watch.triggers.iter()).await?;
+        }
+        cx.watcher.made.remove(&watch.name);
+        cx.watcher.removed.insert(format!("{} {until}", watch.name));
+    }
+    Ok(())
+}
+
+/// Lets all writes pass. `for_good`: the run is over, so the triggers and their records go too.
+pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), ClusterError> {
+    std::mem::take(&mut cx.watcher.fence).close().await;
+    if !for_good {
+        return Ok(());
+    }
+    remove(cx, usize::MAX).await?;
+    if all(cx.plan).any(|(_, watch)| watch.records) {
+        let mut session = cx.nodes.on_writer().await?;
+        session.execute(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database()), None).await?;
+        session.close().await;
+    }
+    Ok(())
+}
+
+/// What a run that stops half-way leaves of its watches, in a sentence.
+pub(crate) fn left(cx: &Context<'_>) -> Option<String> {
+    let (passed, last) = bounds(cx);
+    let (_, watch) = all(cx.plan).find(|(until, watch)| *until > passed && watch.from <= last)?;
+    Some(format!(
+        "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \
+         `schema abort` remove them.",
+        watch.table
+    ))
+}

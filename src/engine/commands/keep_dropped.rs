@@ -1,0 +1,120 @@
+//! What was dropped and is kept. The names and comments in the server are the only record of it.
+
+use crate::cluster::{ClusterError, Connector, quote_name};
+use crate::ddl::model::ColumnDefault;
+use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, foreign_keys_again, indexes_again, restored};
+use crate::engine::usage::{defined, first};
+use crate::failure::Failure;
+use crate::plan::facts::TableName;
+
+/// Everything that is kept, the last drop first.
+///
+/// # Errors
+/// When no node can be asked.
+pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
+    let mut session = first(connector).await?;
+    let like = format!("LIKE '{}%'", KEPT_PREFIX.replace('_', "\\_"));
+    let tables = format!(
+        "SELECT table_schema, table_name, NULL, table_comment FROM information_schema.tables WHERE table_name {like}"
+    );
+    let columns = format!(
+        "SELECT table_schema, table_name, column_name, column_comment FROM information_schema.columns WHERE column_name {like}"
+    );
+    // For the columns the server opens every table: 0.4 s for 5,000 of them on 10.11.19. InnoDB says in 10 ms that there are none.
+    let any = format!("SELECT 1 FROM information_schema.innodb_sys_columns WHERE name {like} LIMIT 1");
+    let any = match session.query(&any).await {
+        Ok(rows) => !rows.is_empty(),
+        Err(error) if error.is_denied() => true,
+        Err(error) => return Err(error),
+    };
+    let sql = if any { format!("{tables} UNION ALL {columns}") } else { tables };
+    let mut found = Vec::new();
+    for row in session.query(&sql).await?.iter() {
+        let (database, table, column, comment): (String, String, Option<String>, String) =
+            (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
+        found.extend(Kept::of(&database, &table, column.as_deref(), &comment));
+    }
+    session.close().await;
+    found.sort_by_key(|kept| (std::cmp::Reverse(kept.label.term.dropped), kept.was()));
+    Ok(found)
+}
+
+/// What is to run so that something comes back.
+#[derive(Clone, Debug)]
+pub struct Restoring {
+    /// The statements.
+    pub sql: String,
+    /// What a person should know of its data, and what does not come back by itself.
+    pub notes: Vec<String>,
+}
+
+/// Finds the statement that brings something back, under its old name or another one.
+///
+/// # Errors
+/// The name is taken (exit 3), or the cluster cannot be asked (exit 4).
+pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&str>) -> Result<Restoring, Failure> {
+    let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
+    let mut session = first(connector).await.map_err(unseen)?;
+    let profile = ServerProfile::of(session.version().map_err(unseen)?);
+    let today = TableName::new(&kept.database, &kept.table);
+    let catalog = defined(&mut session, &today, &profile).await.map_err(unseen)?;
+    let wanted = name.unwrap_or(&kept.label.name);
+    let table = catalog.table(Some(&today.database), &today.table).table().cloned();
+    let taken = match (&kept.column, &table) {
+        (Some(_), Some(table)) => table.column(wanted).is_some(),
+        _ => {
+            let sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+            !session.query_with(sql, (&kept.database, wanted)).await.map_err(unseen)?.is_empty()
+        }
+    };
+    session.close().await;
+    let was = kept.was();
+    if taken {
+        let what = if kept.column.is_some() { "column" } else { "table" };
+        return Err(Failure::refused(format!("There is a {what} `{wanted}` again. Nothing was changed."))
+            .hint(format!("`{was}` can come back under another name."))
+            .next(format!("schema restore {was} --as {wanted}_old")));
+    }
+    let statement = table.as_ref().and_then(|table| restored(kept, table, name, profile.settings.dialect));
+    let Some((mut sql, table)) = statement.zip(table) else {
+        return Err(Failure::unobservable(format!(
+            "The definition of `{today}` could not be read. Nothing was changed."
+        )));
+    };
+    let mut notes = Vec::new();
+    if let Some(column) = kept.column.as_ref().and_then(|column| table.column(column)) {
+        let value = match &column.default {
+            ColumnDefault::None | ColumnDefault::Null => "NULL".to_owned(),
+            ColumnDefault::Literal(text) => text.clone(),
+            _ => "its default".to_owned(),
+        };
+        notes.push(format!("Rows that were written since the drop hold {value} in it."));
+        if kept.label.no_default {
+            let (table, column) = (today.quoted(), quote_name(wanted));
+            notes.push(format!(
+                "It had no default, and keeps the one that it got, so that writes go on which do not name it. Once all name it, this \
+                 removes it: ALTER TABLE {table} ALTER COLUMN {column} DROP DEFAULT"
+            ));
+        }
+    }
+    let (indexes, left) = indexes_again(kept, &table, name, profile.settings.dialect);
+    sql.extend(indexes.map(|indexes| format!(";\n{indexes}")));
+    if !left.is_empty() {
+        notes.push(format!(
+            "These indexes went with the drop and were not added again, because a name is taken or a column is missing: {}",
+            left.join("; ")
+        ));
+    }
+    for check in &kept.label.checks {
+        notes.push(format!(
+            "A check went with the drop. Once all rows and all writes pass it, this adds it: ALTER TABLE {} ADD {check}",
+            today.quoted()
+        ));
+    }
+    if let Some(sql) = foreign_keys_again(kept, name) {
+        notes.push(format!(
+            "Its foreign keys went with the drop. Once its rows have their parents, this adds them: {sql}"
+        ));
+    }
+    Ok(Restoring { sql, notes })
+}

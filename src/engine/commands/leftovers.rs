@@ -1,0 +1,83 @@
+//! Finds what runs have made for their own work, and no open run needs.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
+use crate::config::Settings;
+use crate::ddl::NEW_COLUMN_PREFIX;
+use crate::engine::open_run;
+use crate::plan::GUARD_PREFIX;
+use crate::plan::facts::TableName;
+use crate::verify::Leftover;
+
+/// What is left over on any node that answers, in the order in which it can be removed. Nothing while a run is open, or may be.
+pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec<Leftover> {
+    let on_all_nodes = async || -> BTreeSet<Leftover> {
+        let seen = connector.look_at_all(async |session| on_node(session, &settings.journal.database).await).await;
+        seen.into_iter().flatten().flatten().collect()
+    };
+    let first = on_all_nodes().await;
+    if first.is_empty() || !matches!(open_run(connector, settings).await, Ok(None)) {
+        return Vec::new();
+    }
+    // A run may have ended in between, and another one begun.
+    first.intersection(&on_all_nodes().await).cloned().collect()
+}
+
+async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, ClusterError> {
+    let begins = |column: &str, prefix: &str| format!("LEFT({column}, {}) = '{prefix}'", prefix.len());
+    let mut tables = Vec::new();
+    let sql = format!(
+        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema = {} AND {} OR table_name \
+         REGEXP '^_.+_[0-9a-f]{{6}}_(new|old)$'",
+        quote_text(journal),
+        begins("table_name", GUARD_PREFIX)
+    );
+    for row in session.query(&sql).await?.iter() {
+        let table = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
+        if table.table.starts_with(GUARD_PREFIX) || is_copy_of_a_run(session, journal, &table).await? {
+            tables.push(table);
+        }
+    }
+    let mut found = Vec::new();
+    // The triggers of a copy are known by the table that they write to, also once that has the name of the original.
+    let copies = tables.iter().map(|table| {
+        quote_name(&table.table.strip_suffix("_old").map_or(table.table.clone(), |stem| format!("{stem}_new")))
+    });
+    let copies: String =
+        copies.map(|copy| format!(" OR LOCATE({}, action_statement) > 0", quote_text(&copy))).collect();
+    let sql = format!(
+        "SELECT trigger_schema, trigger_name FROM information_schema.triggers WHERE {}{copies}",
+        begins("trigger_name", GUARD_PREFIX)
+    );
+    for row in session.query(&sql).await?.iter() {
+        found.push(Leftover::Trigger { database: row.get(0)?, name: row.get(1)? });
+    }
+    // For the columns the server opens every table. InnoDB says at once that there are none.
+    let any = format!(
+        "SELECT 1 FROM information_schema.innodb_sys_columns WHERE {} LIMIT 1",
+        begins("name", NEW_COLUMN_PREFIX)
+    );
+    if session.query(&any).await.map_or(true, |rows| !rows.is_empty()) {
+        let sql = format!(
+            "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE {}",
+            begins("column_name", NEW_COLUMN_PREFIX)
+        );
+        for row in session.query(&sql).await?.iter() {
+            let table = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
+            found.push(Leftover::Column { table, name: row.get(2)? });
+        }
+    }
+    found.extend(tables.into_iter().map(Leftover::Table));
+    Ok(found)
+}
+
+/// Whether the digits in the name of a table are those of a run in the journal.
+async fn is_copy_of_a_run(session: &mut Session, journal: &str, table: &TableName) -> Result<bool, ClusterError> {
+    let digits = table.table.rsplit('_').nth(1).unwrap_or_default();
+    let sql = format!("SELECT 1 FROM {}.run WHERE RIGHT(id, 6) = ?", quote_name(journal));
+    match session.query_with(&sql, (digits,)).await {
+        Err(ClusterError::Server { .. }) => Ok(false),
+        rows => Ok(!rows?.is_empty()),
+    }
+}

@@ -1,0 +1,6 @@
+//! The work of the smaller commands on a cluster.
+
+pub(crate) mod balancer_check;
+pub mod calibrate;
+pub mod keep_dropped;
+pub(crate) mod leftovers;

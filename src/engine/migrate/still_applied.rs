@@ -1,0 +1,148 @@
+//! Whether the schema is still as the statements of a command have left it.
+
+use std::collections::BTreeMap;
+
+use super::choose_node;
+use crate::cluster::{Connector, snapshot};
+use crate::ddl::ast::{Kind, ObjectName, Operation};
+use crate::engine::runtime::fingerprint::objects;
+use crate::failure::Failure;
+use crate::plan::facts::TableName;
+use crate::plan::{Method, Plan, PlannedStatement};
+use crate::sql::Dialect;
+use crate::verify::{Definition, SchemaSnapshot};
+
+/// What is known of a table, view or routine after the statements.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Expected {
+    There,
+    Gone,
+    /// With this definition.
+    Defined(String),
+}
+
+/// Whether what these statements have made or dropped is as they left it. Where somebody has cleaned up since, they run again.
+pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool, Failure> {
+    let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
+    let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
+    let left = left_by(&statements, dialect);
+    let node = choose_node(connector, None).await?;
+    let scope = objects(&statements).scope;
+    let seen = connector.look(&node, async |session| snapshot(session, &scope).await).await?;
+    Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))
+}
+
+fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
+    // A server may keep names in lower case.
+    let same = |one: &str, other: &str| one.eq_ignore_ascii_case(other);
+    let mut found = seen
+        .objects
+        .iter()
+        .filter(|(object, _)| same(&object.database, &name.database) && same(&object.name, &name.table));
+    match left {
+        Expected::There => found.next().is_some(),
+        Expected::Gone => found.next().is_none(),
+        Expected::Defined(definition) => {
+            found.any(|(_, now)| Definition::fingerprint(now).as_ref() == Some(definition))
+        }
+    }
+}
+
+fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Expected> {
+    use Kind as K;
+    let mut left = BTreeMap::new();
+    for statement in statements.iter().filter(|statement| !statement.idle && statement.rows.is_none()) {
+        let tree = crate::ddl::parse(&statement.execute, dialect);
+        let home = statement.source.database.as_deref();
+        let named = |name: &ObjectName| Some(TableName::new(name.database_or(home)?, &name.name.value));
+        let touched: Vec<TableName> = tree.touched().iter().filter_map(named).collect();
+        for name in touched.iter().chain(&statement.effect.tables) {
+            left.remove(name);
+        }
+        match statement.effect.kind {
+            K::CreateTable
+            | K::CreateView
+            | K::CreateSequence
+            | K::CreateFunction
+            | K::CreateProcedure
+            | K::CreateEvent
+            | K::CreateTrigger => {
+                left.extend(touched.first().map(|name| (name.clone(), Expected::There)));
+            }
+            K::DropTrigger
+            | K::DropTable
+            | K::DropView
+            | K::DropSequence
+            | K::DropFunction
+            | K::DropProcedure
+            | K::DropEvent => {
+                left.extend(touched.into_iter().map(|name| (name, Expected::Gone)));
+            }
+            _ => {}
+        }
+        let renames = |operation: &&Operation| {
+            matches!(
+                operation,
+                Operation::RenameTable(_) | Operation::RenameColumn { .. } | Operation::ChangeColumn { .. }
+            )
+        };
+        if statement.effect.kind == K::RenameTable || tree.operations().iter().any(renames) {
+            // The foreign keys of other tables now say something else.
+            for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Expected::Defined(_))) {
+                *other = Expected::There;
+            }
+        }
+        // The copying tool gives constraints other names.
+        if statement.method != Method::PtOsc {
+            let defined = statement
+                .rehearsal
+                .leaves
+                .iter()
+                .map(|table| (table.table.clone(), Expected::Defined(table.definition.clone())));
+            left.extend(defined);
+        }
+    }
+    left
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    fn statement(kind: &str, sql: &str, leaves: &[&str]) -> PlannedStatement {
+        let leaves: Vec<_> = leaves
+            .iter()
+            .map(|name| json!({ "table": { "database": "a", "table": name }, "definition": "x" }))
+            .collect();
+        serde_json::from_value(json!({
+            "index": 1, "file": "-e", "line": 1, "sql": sql, "execute": sql, "kind": kind, "object": null, "database": "a",
+            "operations": [], "algorithm": null, "lock": null, "leaves": leaves, "method": "TOI", "reasons": [], "estimate": {},
+            "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn the_last_statement_of_a_table_counts() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let rebuilt = [
+            statement("create_table", "CREATE TABLE n (id INT)", &["n"]),
+            statement("drop_table", "DROP TABLE t", &[]),
+            statement("rename_table", "RENAME TABLE n TO t", &[]),
+            statement("create_view", "CREATE VIEW v AS SELECT 1", &[]),
+        ];
+        let view = (TableName::new("a", "v"), Expected::There);
+        assert_eq!(left_by(&rebuilt.iter().collect::<Vec<_>>(), dialect), BTreeMap::from([view]));
+        let renamed = [
+            statement("create_table", "CREATE TABLE n (id INT)", &["n"]),
+            statement("alter_table", "ALTER TABLE n RENAME TO m", &["m"]),
+        ];
+        assert_eq!(
+            left_by(&renamed.iter().collect::<Vec<_>>(), dialect),
+            BTreeMap::from([(TableName::new("a", "m"), Expected::Defined("x".to_owned()))])
+        );
+    }
+}

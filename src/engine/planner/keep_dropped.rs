@@ -1,0 +1,84 @@
+//! What a migration drops is kept where the policy says so and the server takes the statements that keep it.
+
+use super::tables::KnownTables;
+use crate::cluster::{Connector, Node};
+use crate::config::Settings;
+use crate::ddl::Term;
+use crate::engine::scratch::rehearsal::play;
+use crate::migration::Unreadable;
+use crate::plan::{Draft, Drafter, Keeping, keep};
+
+/// Without an end, a statement that needs another one that was given up would be tried for ever.
+const ROUNDS: usize = 4;
+
+/// Finds the statements that run in the place of those that drop. The server is asked on empty copies of the tables: what it
+/// refuses to drop is not kept either, and what it refuses to keep, or does at a higher price, is dropped as it was written.
+pub(super) async fn kept(
+    connector: &Connector,
+    node: &Node,
+    settings: &Settings,
+    drafter: &Drafter<'_>,
+    seen: &KnownTables,
+) -> Result<Keeping, Unreadable> {
+    let Some(time) = settings.policy.keep_dropped else { return Ok(Keeping::default()) };
+    let drafted =
+        |keeping: &Keeping| drafter.draft(&mut seen.catalog.clone(), &keeping.instead).map(|drafts| drafts.statements);
+    let written = drafted(&Keeping::default())?;
+    let mut keeping = keep(&written, &seen.before, &seen.sizes, Term::new(jiff::Timestamp::now(), time));
+    if settings.read_only || keeping.instead.is_empty() {
+        return Ok(keeping);
+    }
+    let names = &seen.catalog.settings;
+    // Where nothing can be played the rules alone decide, and the plan says so.
+    let Ok(shown) = play(connector, node, &written, &seen.sizes, names).await else { return Ok(keeping) };
+    let refused = |draft: &&Draft| shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some());
+    for draft in written.iter().filter(refused) {
+        keeping.instead.remove(&draft.part_of.written);
+    }
+    for _ in 0..ROUNDS {
+        let drafts = drafted(&keeping)?;
+        let Ok(shown) = play(connector, node, &drafts, &seen.sizes, names).await else { break };
+        let mut settled = true;
+        for draft in &drafts {
+            let number = draft.part_of.written;
+            if !keeping.instead.contains_key(&number) {
+                // A kept column still takes room in each row, and its table differs from one that never had it.
+                let is_refused = |draft: &Draft, by_server: bool| by_server || !draft.problems.is_empty();
+                let now = is_refused(draft, shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some()));
+                let mut as_written = written.iter().filter(|one| one.part_of.written == number);
+                if now && !as_written.any(|one| is_refused(one, refused(&one))) {
+                    let shares =
+                        |one: &&Draft| one.effect.tables.iter().any(|table| draft.effect.tables.contains(table));
+                    let mut before = drafts.iter().rev().filter(|one| one.index < draft.index).filter(shares);
+                    if let Some(one) = before.find(|one| keeping.instead.contains_key(&one.part_of.written)) {
+                        keeping
+                            .give_up(one.part_of.written, format!("the server would then refuse statement {number}."));
+                        settled = false;
+                    }
+                }
+                continue;
+            }
+            let algorithm =
+                written.iter().find(|one| one.part_of.written == number).and_then(|one| one.judgement.algorithm);
+            let played = shown.get(&draft.index);
+            let why = if let Some(reason) = played.and_then(|seen| seen.refused.as_ref()) {
+                Some(reason.text.clone())
+            } else if let Some(refusal) = draft.problems.first() {
+                Some(refusal.text.clone())
+            } else {
+                let needs = draft.judgement.algorithm.max(played.and_then(|seen| seen.way).map(|way| way.algorithm));
+                (algorithm.is_some() && needs > algorithm)
+                    .then(|| "to keep it would cost more than to drop it.".to_owned())
+            };
+            if let Some(why) = why {
+                keeping.give_up(number, why);
+                settled = false;
+            }
+        }
+        if settled {
+            return Ok(keeping);
+        }
+    }
+    keeping.instead.clear();
+    Ok(keeping)
+}

@@ -1,0 +1,90 @@
+//! Queries that were seen lately and use what a plan takes away, or what it adds and nobody may use yet.
+
+use super::tables::KnownTables;
+use crate::cluster::Connector;
+use crate::config::Settings;
+use crate::ddl::Reason;
+use crate::engine::usage::{Digests, digests, known, needles};
+use crate::plan::{Draft, taken};
+use crate::reason_code;
+use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
+
+/// Conditions of a roll that say what no query may use meanwhile.
+const UNUSED: &[&str] =
+    &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
+
+/// So many queries are named with a statement.
+const MOST: usize = 3;
+
+/// Adds to the statements, and to the conditions of their rolls, the queries that were seen.
+pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &KnownTables, drafts: &mut [Draft]) {
+    let programs = seen.programs.as_ref().map_or(&[][..], |programs| &programs.all);
+    let gone = if seen.programs.is_some() { taken(drafts, &seen.before, programs) } else { Vec::new() };
+    let wanted: Vec<(Vec<Wanted>, bool)> = drafts
+        .iter()
+        .map(|draft| {
+            let taken = gone.iter().filter(|(index, thing)| *index == draft.index && !matches!(thing, Thing::Width(_)));
+            let mut things: Vec<Thing> = taken.map(|(_, thing)| thing.clone()).collect();
+            let takes = !things.is_empty();
+            if draft
+                .methods
+                .rolling
+                .compatibility
+                .conditions
+                .iter()
+                .any(|condition| UNUSED.contains(&condition.code.as_str()))
+            {
+                let table = draft.effect.tables.first();
+                things.extend(
+                    table.into_iter().flat_map(|table| draft.columns.iter().map(|name| Thing::column(table, name))),
+                );
+            }
+            things.sort();
+            things.dedup();
+            (things.into_iter().map(|thing| Wanted { thing, through: None }).collect(), takes)
+        })
+        .collect();
+    let all: Vec<Wanted> = wanted.iter().flat_map(|(wanted, _)| wanted).cloned().collect();
+    if all.is_empty() {
+        return;
+    }
+    let digests = digests(connector, settings, &needles(&all)).await;
+    if digests.places.is_empty() {
+        return;
+    }
+    let known = known(&seen.before);
+    for (draft, (wanted, takes)) in drafts.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
+        let home = draft.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
+        let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
+        digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
+        let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
+        let summary = summary(&found, &digests);
+        if *takes && !found.is_empty() {
+            draft.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
+        }
+        for condition in &mut draft.methods.rolling.compatibility.conditions {
+            if UNUSED.contains(&condition.code.as_str()) {
+                condition.text = format!("{} {summary}", condition.text);
+            }
+        }
+    }
+}
+
+fn summary(found: &[MatchingQuery], digests: &Digests) -> String {
+    let time = |seconds: i64| jiff::Timestamp::from_second(seconds).map(|time| time.to_string()).unwrap_or_default();
+    if found.is_empty() {
+        let since = digests.places.iter().filter_map(|place| place.since).min();
+        let since = since.map(|since| format!(" since {}", time(since))).unwrap_or_default();
+        return format!("No query that uses it was seen{since}, which is no proof.");
+    }
+    let each = found.iter().take(MOST).map(|found| {
+        let last = found.last.map(|last| format!("last {}, ", time(last))).unwrap_or_default();
+        let may = if found.how == Use::May { "maybe, " } else { "" };
+        format!("`{}` ({may}{last}{})", found.text, found.source)
+    });
+    let more = if found.len() > MOST { format!("; and {} more", found.len() - MOST) } else { String::new() };
+    format!(
+        "Queries that were seen lately use it: {}{more}. `schema uses NAME` shows all.",
+        each.collect::<Vec<_>>().join("; ")
+    )
+}

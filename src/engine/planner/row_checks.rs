@@ -1,0 +1,177 @@
+//! Asks the rows, on a node that can spare it and within a time limit.
+
+use std::time::Instant;
+
+use futures_util::stream::{self, StreamExt as _};
+
+use super::Choices;
+use crate::cluster::{ClusterError, Connector, Rows, Session};
+use crate::config::Node;
+use crate::ddl::Reason;
+use crate::engine::scratch::session;
+use crate::plan::{COPY_TOOL, DataCheck, Draft, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+
+/// What is found against a roll only.
+const MISFIT: &str = "rows-misfit";
+
+/// How many questions are put at the same time. Each may read a whole table that is larger than the node's memory: side by
+/// side they read it from the disk once, and one after the other once each.
+const AT_ONCE: usize = 3;
+
+/// What the rows have against a statement, empty when nothing; and what they have against a roll of it.
+pub(super) async fn ask(
+    connector: &Connector,
+    node: &Node,
+    draft: &Draft,
+    wish: &Choices<'_>,
+) -> (Vec<Reason>, Option<Reason>) {
+    let end = Instant::now() + wish.check_timeout;
+    let guard = draft.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
+    // What the user wrote is only evaluated where it reads.
+    let does = |check: &DataCheck| beyond_reading(&check.all, draft.dialect);
+    let checks =
+        draft.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
+    let questions: Vec<(Option<&DataCheck>, String)> =
+        guard.map(|guard| (None, guard.to_owned())).into_iter().chain(checks).collect();
+    let answers: Vec<Result<Rows, ClusterError>> = stream::iter(questions.iter().map(async |(check, sql)| {
+        let settings = check.filter(|check| check.as_written).map(|_| draft.source.session.as_slice());
+        question(connector, node, sql, (draft, settings), end).await
+    }))
+    .buffered(AT_ONCE)
+    .collect()
+    .await;
+    let accepted = wish.accepted.iter().any(|code| code == ROWS_UNCHECKED);
+    let (mut found, mut misfit) = (Vec::new(), None);
+    for check in draft.data.data_checks.iter().filter(|_| !accepted) {
+        found.extend(does(check).map(|does| unasked(check, &format!("the question {does}"))));
+    }
+    for ((check, sql), answer) in questions.into_iter().zip(answers) {
+        match (check, answer) {
+            (_, Ok(rows)) if rows.is_empty() => {}
+            // A statement before this one makes it, and the run asks when it is there.
+            (None, Err(error)) if error.names_nothing() => {}
+            (None, Ok(_)) => misfit = Some(cannot_cross(&sql)),
+            (Some(check), Ok(rows)) => match &check.blind {
+                None => found.push(in_the_way(check, &rows)),
+                Some(why) if accepted => tracing::warn!("{}: {why}", check.code),
+                Some(why) => found.push(unasked(check, why)),
+            },
+            (_, Err(error)) if accepted => tracing::warn!("{}: {error}", check.map_or("misfit", |check| check.code)),
+            (None, Err(error)) => {
+                misfit = Some(unchecked("values that only one of the two schemas can hold", &sql, &error, wish))
+            }
+            (Some(check), Err(error)) => found.push(unchecked(&check.what, &sql, &error, wish)),
+        }
+    }
+    (found, misfit)
+}
+
+/// Takes the shadow column and the table copy from the drafts whose rows they might not convert as ALTER TABLE does. Only
+/// statements for which `plan` has chosen one of them are asked. Returns whether the plan must be built again.
+///
+/// What cannot be asked today, or not in time, the run asks before it begins the statement.
+pub(super) async fn rule_out_copies(
+    connector: &Connector,
+    node: &Node,
+    plan: &Plan,
+    drafts: &mut [Draft],
+    wish: &Choices<'_>,
+) -> bool {
+    let mut ruled_out = false;
+    for (planned, draft) in plan.statements.iter().zip(drafts) {
+        let checks = match (&planned.new_column, draft.data.rows_met.today.as_deref().zip(draft.after.as_deref())) {
+            (_, None) => continue,
+            (Some(shadow), _) => shadow.irregular.clone(),
+            (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
+            _ => continue,
+        };
+        let end = Instant::now() + wish.check_timeout;
+        for check in checks {
+            let rows = question(connector, node, &check.sql, (draft, Some(&draft.source.session)), end).await;
+            let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
+            let found = format!("{}, such as {}", check.what, samples(&rows));
+            let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
+            draft.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
+            draft.methods.alternatives.retain(|other| other.code != COPY_TOOL);
+            if draft.methods.new_column.take().is_some() {
+                draft.methods.no_shadow = Some(format!("there are {found}"));
+            }
+            ruled_out = true;
+            break;
+        }
+    }
+    ruled_out
+}
+
+/// Puts one question, in a session of the user's settings where they decide what it means.
+async fn question(
+    connector: &Connector,
+    node: &Node,
+    sql: &str,
+    (draft, settings): (&Draft, Option<&[String]>),
+    end: Instant,
+) -> Result<Rows, ClusterError> {
+    let ask = async |session: &mut Session| {
+        if let Some(settings) = settings {
+            // What the user wrote means here what it will mean in the statement: `"x"` is a text, or a name.
+            session.query("SET SESSION sql_mode = @@GLOBAL.sql_mode").await?;
+            for set in settings {
+                let _ = session::set(session, set, draft.dialect, draft.source.database.as_deref()).await?;
+            }
+        }
+        session.ask(sql, end.saturating_duration_since(Instant::now())).await
+    };
+    connector.look(node, ask).await
+}
+
+/// Rows of today would be cut while two schemas live side by side.
+fn cannot_cross(guard: &str) -> Reason {
+    let text = format!(
+        "Some values fit only one of the two schemas. During a roll, a write to such a row would store another \
+         value on the other nodes. Fix these rows, or use a method that changes all nodes at once. The query that \
+         found them: {guard}"
+    );
+    Reason::new(MISFIT, text)
+}
+
+fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
+    let text =
+        format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples(rows), check.all);
+    Reason::new(format!("rows-{}", check.code), text)
+}
+
+/// Today's rows do not show it, and there are some.
+fn unasked(check: &DataCheck, why: &str) -> Reason {
+    let text = format!(
+        "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \
+         statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
+        check.what
+    );
+    Reason::new(ROWS_UNCHECKED, text)
+}
+
+fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
+    let why = if error.is_too_late() {
+        format!("it did not end within {} s", wish.check_timeout.as_secs_f64())
+    } else {
+        error.to_string().trim_end_matches('.').to_owned()
+    };
+    let text = format!(
+        "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, check yourself \
+         ({sql}), or add --accept {ROWS_UNCHECKED}."
+    );
+    Reason::new(ROWS_UNCHECKED, text)
+}
+
+/// The rows of an answer, for a message: `(7, returned), (9, lost)`.
+pub(crate) fn samples(rows: &Rows) -> String {
+    let each = rows.iter().map(|row| {
+        let values = (0..row.width()).map(|column| match row.get::<Option<String>>(column) {
+            Ok(Some(value)) => value.chars().take(40).collect(),
+            Ok(None) => "NULL".to_owned(),
+            Err(_) => "(not text)".to_owned(),
+        });
+        format!("({})", values.collect::<Vec<String>>().join(", "))
+    });
+    each.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,183 @@
+//! Statements that the nodes refuse by `wsrep_mode`, or after which they would hold different rows: by tables that Galera does not
+//! replicate, or by time zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Choices;
+use super::tables::KnownTables;
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Connector, Node, Session, programs, quote_name};
+use crate::ddl::Reason;
+use crate::ddl::ast::{BaseType, Kind};
+use crate::ddl::model::{Column, Lookup, Table};
+use crate::engine::usage::known;
+use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
+use crate::plan::{
+    Draft, Part, ROWS_UNCHECKED, SchemaSoFar, against_wsrep_mode, is_unreplicated, not_replicated, zones_differ,
+};
+use crate::usage::{Program, lower};
+use crate::verify::SYSTEM_DATABASES;
+
+/// What stands in the way of statements, by their numbers. `node` is asked what any node can say.
+pub(super) async fn obstacles(
+    connector: &Connector,
+    node: &Node,
+    nodes: &[NodeObservation],
+    seen: &KnownTables,
+    drafts: &[Draft],
+    choices: &Choices<'_>,
+) -> Result<Vec<(usize, Reason)>, ClusterError> {
+    let mut found: Vec<(usize, Reason)> = Vec::new();
+    let changes = drafts.iter().filter(|draft| draft.is_valid_change());
+    found.extend(
+        changes.filter_map(|draft| Some((draft.index, zones_differ(draft.methods.zone_use.as_ref()?, nodes)?))),
+    );
+    let Some((_, server)) = seen_nodes(nodes).next() else { return Ok(found) };
+    if server.global("wsrep_mode").is_some_and(|modes| !modes.is_empty()) {
+        let mut schema = SchemaSoFar::new(&seen.before, &[]);
+        for draft in drafts {
+            found.extend(against_wsrep_mode(draft, &schema, server).map(|why| (draft.index, why)));
+            schema.follow(draft);
+        }
+    }
+    let own_rows = seen.sizes.values().any(|facts| facts.engine.as_deref().is_some_and(is_unreplicated));
+    if !own_rows && !drafts.iter().any(|draft| draft.part == Part::Rows || draft.backfill.filled) {
+        return Ok(found);
+    }
+    let known = known(&seen.before);
+    let mut schema = SchemaSoFar::new(&seen.before, &programs_run(connector, node, seen, drafts).await?);
+    // Tables that only programs name, and the statements that write to them.
+    let mut elsewhere: BTreeMap<TableName, Vec<usize>> = BTreeMap::new();
+    let mut compared = BTreeSet::new();
+    for draft in drafts {
+        for name in (draft.part == Part::Rows).then(|| schema.written_by(draft, &known)).into_iter().flatten() {
+            match schema.table(&name) {
+                Some(table) if !table.temporary && is_unreplicated(&table.options.engine) => {
+                    found.push((draft.index, not_replicated(&name, &table.options.engine, server)));
+                }
+                Some(_) => {}
+                None => elsewhere.entry(name).or_default().push(draft.index),
+            }
+        }
+        if let Some((name, engine)) = draft.effect.tables.first().zip(schema.filled_engine(draft))
+            && is_unreplicated(&engine)
+        {
+            found.push((draft.index, not_replicated(name, &engine, server)));
+        }
+        for name in taken_over(draft, &schema) {
+            let today = seen.before.table(Some(&name.database), &name.table).table();
+            let Some(table) = today.filter(|table| is_unreplicated(&table.options.engine)) else { continue };
+            if !SYSTEM_DATABASES.contains(&name.database.as_str()) && compared.insert(name.clone()) {
+                found.extend(differences(connector, &name, table, choices).await.map(|why| (draft.index, why)));
+            }
+        }
+        schema.follow(draft);
+    }
+    if !elsewhere.is_empty() {
+        // Names in programs are known in lower case only.
+        let databases: Vec<String> = (seen.before.databases.keys())
+            .filter(|name| elsewhere.keys().any(|table| table.database.eq_ignore_ascii_case(name)))
+            .cloned()
+            .collect();
+        let there = connector.look(node, async |session| tables(session, Tables::Of(&databases)).await).await?;
+        for (name, facts) in there.tables.iter().filter(|(name, _)| !seen.sizes.contains_key(name)) {
+            let Some(engine) = facts.engine.as_deref().filter(|engine| is_unreplicated(engine)) else { continue };
+            let writers = elsewhere.get(&lower(name)).into_iter().flatten();
+            found.extend(writers.map(|index| (*index, not_replicated(name, engine, server))));
+        }
+    }
+    Ok(found)
+}
+
+/// The programs of today, where a change of rows may run one.
+async fn programs_run(
+    connector: &Connector,
+    node: &Node,
+    seen: &KnownTables,
+    drafts: &[Draft],
+) -> Result<Vec<Program>, ClusterError> {
+    let leads_on = |name: &TableName| {
+        let home = seen.before.databases.get(&name.database);
+        seen.before.table(Some(&name.database), &name.table) == Lookup::View
+            || home.is_some_and(|home| !home.programs.is_empty())
+    };
+    let mut writes = drafts.iter().filter(|draft| draft.part == Part::Rows);
+    if !writes.any(|draft| draft.effect.kind != Kind::Dml || draft.effect.tables.iter().any(leads_on)) {
+        return Ok(Vec::new());
+    }
+    let dialect = seen.before.settings.dialect;
+    match &seen.programs {
+        Some(read) => Ok(read.all.clone()),
+        None => Ok(connector.look(node, async |session| programs(session, dialect).await).await?.all),
+    }
+}
+
+/// The tables of today whose rows a statement takes over into a table that is replicated.
+fn taken_over(draft: &Draft, schema: &SchemaSoFar) -> Vec<TableName> {
+    if draft.part == Part::Rows || draft.backfill.filled {
+        return draft
+            .effect
+            .tables
+            .iter()
+            .chain(&draft.mentions)
+            .filter(|name| !draft.effect.names.contains(name))
+            .cloned()
+            .collect();
+    }
+    let before = draft.effect.tables.first().and_then(|name| schema.table(name));
+    let converts = before.zip(draft.after.as_deref()).is_some_and(|(old, new)| !old.is_innodb() && new.is_innodb());
+    draft.data.weighs.clone().filter(|_| converts && draft.effect.kind == Kind::AlterTable).unwrap_or_default()
+}
+
+/// Why the nodes are not known to hold the same rows in a table.
+async fn differences(connector: &Connector, name: &TableName, table: &Table, choices: &Choices<'_>) -> Option<Reason> {
+    connector.waits_for(format!("comparing the rows of {name} on all nodes"));
+    let sql = checksum(name, table);
+    let ask = async |session: &mut Session| session.ask(&sql, choices.check_timeout).await?.scalar::<String>();
+    let mut sums: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (node, answer) in connector.nodes().iter().zip(connector.look_at_all(ask).await) {
+        match answer {
+            Ok(sum) => sums.entry(sum.unwrap_or_default()).or_default().push(&node.name),
+            Err(_) if choices.accepted.iter().any(|code| code == ROWS_UNCHECKED) => {}
+            Err(error) => {
+                let text = format!(
+                    "It is unknown whether all nodes hold the same rows in {name}: {error} Allow more time with \
+                     --check-timeout, or add --accept {ROWS_UNCHECKED}."
+                );
+                return Some(Reason::new(ROWS_UNCHECKED, text));
+            }
+        }
+    }
+    (sums.len() > 1).then(|| {
+        let text = format!(
+            "The nodes hold different rows in {name}, because Galera does not replicate {}: {}. Stop writes to it and dump it \
+             on the node that has the right rows: mariadb-dump --no-create-info {} {}. Then truncate it, convert it to \
+             InnoDB, and load the dump.",
+            table.options.engine,
+            on_nodes(&sums),
+            name.database,
+            name.table
+        );
+        Reason::new("nodes-hold-other-rows", text)
+    })
+}
+
+/// A query whose answer does not depend on the order of the rows, nor on the node's time zone.
+fn checksum(name: &TableName, table: &Table) -> String {
+    let value = |column: &Column| {
+        let name = quote_name(&column.name);
+        let exact = match column.data_type.base {
+            BaseType::Timestamp => format!("UNIX_TIMESTAMP({name})"),
+            BaseType::Float => format!("{name} + 0e0"),
+            _ => name,
+        };
+        format!("IFNULL(MD5({exact}), '-')")
+    };
+    let values: Vec<String> = table.columns.iter().filter(|column| !column.is_virtual()).map(value).collect();
+    format!(
+        "SELECT CONCAT(COUNT(*), ' rows (checksum ', IFNULL(SUM(CAST(CONV(LEFT(MD5(CONCAT({})), 12), 16, 10) AS UNSIGNED)), 0), \
+         ')') FROM {}",
+        values.join(", "),
+        name.quoted()
+    )
+}

@@ -1,0 +1,109 @@
+//! Where the clients are: which node they write to, and whether a drain would reach them.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::config::Settings;
+use crate::engine::runtime::clients::ProcessList;
+use crate::engine::runtime::pools::{staying, writing};
+use crate::plan::check::Finding;
+use crate::plan::facts::NodeObservation;
+use crate::plan::{Method, Plan, Writer, writer};
+
+/// How long the balancers may take to answer. Only a roll needs them, and it asks again.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// How long clients are watched.
+const SAMPLE: Duration = Duration::from_millis(500);
+
+fn fleet(connector: &Connector, settings: &Settings) -> Option<Fleet> {
+    Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving).ok()
+}
+
+async fn traffic(fleet: Option<&Fleet>) -> Traffic {
+    let Some(fleet) = fleet else { return Traffic::default() };
+    timeout(PATIENCE, fleet.traffic()).await.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// The one node that takes the clients' writes.
+pub(crate) async fn find_writer(
+    connector: &Connector,
+    settings: &Settings,
+    nodes: &[NodeObservation],
+) -> Option<Writer> {
+    let traffic = traffic(fleet(connector, settings).as_ref()).await;
+    writer::writer(nodes, traffic.failover.as_ref(), !traffic.moves_sessions)
+}
+
+/// Gives a plan its writer, and the order of its nodes.
+pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[NodeObservation], plan: &mut Plan) {
+    // A statement in TOI meets no client's rows, so it needs no balancer.
+    plan.writer = match plan.passes.iter().all(|pass| pass.method == Method::Toi) {
+        true => writer::writer(nodes, None, false),
+        false => find_writer(connector, settings, nodes).await,
+    };
+    plan.nodes = writer::roll_order(nodes, plan.writer.as_ref());
+}
+
+/// What a person must know of the clients before a roll. A node that cannot be asked has a check of its own.
+pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &Plan) -> Vec<Finding> {
+    let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
+    // The look that comes first shows whether the balancers answer at all.
+    let monitors = timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok);
+    let Some(monitors) = monitors else { return Vec::new() };
+    let of_node = async |node: &Node| {
+        let look = async |session: &mut Session| {
+            let mut others = monitors.clone();
+            // Such as the lease of `schema migrate`.
+            others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
+            let mut found = Vec::from_iter(bypass(session, &fleet, plan, others).await?);
+            if plan.writer.as_ref().is_some_and(|writer| writer.node == node.name && writer.pinned) {
+                let mut list = ProcessList::new(session, Vec::new(), monitors.clone(), &plan.policy.ignore_users);
+                let time = if plan.policy.move_pools { Duration::ZERO } else { SAMPLE };
+                let busy = staying(&mut list, &plan.policy, time).await?;
+                found.extend(writer::moves(plan, (!busy.is_empty()).then(|| by_user_and_host(&busy)).as_deref()));
+            }
+            Ok(found)
+        };
+        connector.look(node, look).await.unwrap_or_default()
+    };
+    join_all(connector.nodes().iter().map(of_node)).await.into_iter().flatten().collect()
+}
+
+/// Compares a node's clients with what the balancers count. `others` are users that are no clients.
+async fn bypass(
+    session: &mut Session,
+    fleet: &Fleet,
+    plan: &Plan,
+    others: Vec<String>,
+) -> Result<Option<Finding>, ClusterError> {
+    let node = session.node().to_owned();
+    let mut list = ProcessList::new(session, Vec::new(), others, &plan.policy.ignore_users);
+    let before = writing(&mut list).await?;
+    if before.is_empty() {
+        return Ok(None);
+    }
+    let counted = traffic(Some(fleet)).await.connections.and_then(|connections| connections.get(&node).copied());
+    let Some(counted) = counted.filter(|counted| *counted < before.len() as u64) else { return Ok(None) };
+    // A connection that was there before and after the balancers' count must be in it.
+    sleep(SAMPLE).await;
+    let mut after = writing(&mut list).await?;
+    after.retain(|client| before.iter().any(|earlier| earlier.id == client.id));
+    let Some(more) = (after.len() as u64).checked_sub(counted).filter(|more| *more > 0) else { return Ok(None) };
+    let has_worked =
+        |client: &Client| before.iter().any(|then| then.id == client.id && then.query_id != client.query_id);
+    let write = counted == 0 && after.iter().any(has_worked) && is_written(session).await?;
+    Ok(Some(writer::bypass(plan, &node, (more, &by_user_and_host(&after)), write)))
+}
+
+/// Whether clients of a node commit writes.
+async fn is_written(session: &mut Session) -> Result<bool, ClusterError> {
+    const COMMITS: &str =
+        "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_REPLICATED'";
+    let before = session.query(COMMITS).await?.scalar::<String>()?;
+    sleep(SAMPLE).await;
+    Ok(session.query(COMMITS).await?.scalar::<String>()? != before)
+}

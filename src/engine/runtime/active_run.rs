@@ -1,0 +1,54 @@
+//! What every command works with that takes nodes out of rotation: `apply`, `upgrade` and `balancer check`.
+
+use super::journal_writer::JournalWriter;
+use super::reporter::Reporter;
+use super::sampler::Sampler;
+use crate::balancer::Fleet;
+use crate::cluster::Connector;
+use crate::engine::Listener;
+use crate::report::track::Leg;
+
+/// A run that holds the lease.
+pub(crate) struct ActiveRun<'a> {
+    pub(crate) connector: Connector,
+    pub(crate) fleet: Fleet,
+    pub(crate) writer: JournalWriter,
+    pub(crate) reporter: Reporter<'a>,
+    /// Samples the cluster's health while the run is recorded.
+    pub(crate) sampler: Option<Sampler>,
+    /// A load balancer may have sent clients to the node that is out.
+    pub(crate) drain_was_lost: bool,
+}
+
+impl<'a> ActiveRun<'a> {
+    pub(crate) fn new(
+        connector: &Connector,
+        mut fleet: Fleet,
+        writer: JournalWriter,
+        sink: &'a mut dyn Listener,
+    ) -> Self {
+        fleet.ask_before_repairs(writer.permit());
+        let reporter = Reporter::new(writer.run(), sink);
+        Self { connector: connector.clone(), fleet, writer, reporter, sampler: None, drain_was_lost: false }
+    }
+
+    /// The run's id.
+    pub(crate) fn id(&self) -> &str {
+        self.writer.run()
+    }
+
+    /// From now on the journal keeps the run's events and the cluster's health. `notify` is the site's command, or empty.
+    pub(crate) async fn record(&mut self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
+        let recorder = &self.reporter.recorder;
+        recorder.begin(nodes, legs, notify);
+        self.sampler = Some(Sampler::start(&self.connector, recorder));
+        self.writer.record(recorder.clone()).await;
+    }
+
+    /// Closes the sessions that sample the cluster's health.
+    pub(crate) async fn stop_sampling(&mut self) {
+        if let Some(sampler) = self.sampler.take() {
+            sampler.stop().await;
+        }
+    }
+}

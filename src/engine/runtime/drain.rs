@@ -1,0 +1,145 @@
+//! A node leaves the load balancers, stays out of them, and comes back: for `apply`, `upgrade` and `balancer check` alike.
+//!
+//! The caller writes what the balancers held ([`FleetSaved`]) into its journal entries, before the drain and whenever it changes.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::active_run::ActiveRun;
+use super::clients::{ProcessList, Unlisted};
+use super::node_state::provider;
+use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::event::Event;
+use crate::failure::sentence;
+use crate::plan::Policy;
+
+/// How often a node is asked while it is waited for.
+const LOOK: Duration = Duration::from_millis(200);
+/// How long a node that is back may take until it is ready, where no policy says so.
+const READY_WITHIN: Duration = Duration::from_secs(15);
+
+/// Keeps new sessions away from a node. Do not drop this half-way: the outcome of an order to a balancer would be unknown.
+pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    run.writer.avoid(Some(&saved.node)).await;
+    run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
+    run.fleet.drain(saved).await
+}
+
+/// Waits until no client is left on a drained node. `session` reads its process list; without one the proof rests on what the
+/// balancers count. `aside` are threads there that are no clients. Dropping this leaves the node drained.
+pub(crate) async fn wait_until_empty(
+    run: &ActiveRun<'_>,
+    saved: &mut FleetSaved,
+    session: Option<&mut Session>,
+    mut aside: Vec<u64>,
+    policy: &Policy,
+) -> Result<Emptied, Error> {
+    let (node, rules) = (saved.node.clone(), Rules::from(policy));
+    let progress = |Progress { sessions, clients }| {
+        if clients > 0 {
+            run.reporter.report(Event::DrainProgress { node: node.clone(), sessions, clients });
+        }
+    };
+    let emptied = match session {
+        Some(session) => {
+            aside.extend(run.writer.thread().await.filter(|(at, _)| *at == node).map(|(_, thread)| thread));
+            aside.extend(run.sampler.as_ref().and_then(|sampler| sampler.keep_out(&node)));
+            let mut clients = ProcessList::new(session, aside, run.fleet.monitors().await?, &policy.ignore_users);
+            run.fleet.wait_until_empty(saved, &mut clients, rules, progress).await?
+        }
+        None => run.fleet.wait_until_empty(saved, &mut Unlisted, rules, progress).await?,
+    };
+    emptied.repaired.iter().for_each(|text| run.reporter.hint(Some(&node), text));
+    Ok(emptied)
+}
+
+/// Reports that a node is empty. Returns the seconds since `started`.
+pub(crate) fn report_drained(run: &ActiveRun<'_>, node: &str, started: Instant, emptied: &Emptied) -> f64 {
+    let (seconds, closed) = (started.elapsed().as_secs_f64(), emptied.closed_idle + emptied.closed_busy);
+    run.reporter.report(Event::Drained { node: node.to_owned(), seconds, closed });
+    seconds
+}
+
+/// Sets the drain again in a balancer that has lost it: a reload or a restart forgets it.
+pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved) -> Result<Watch, Error> {
+    let watch = run.fleet.watch(saved).await?;
+    if !watch.repaired.is_empty() {
+        run.drain_was_lost = true;
+        watch.repaired.iter().for_each(|text| run.reporter.hint(Some(&saved.node), text));
+        // A drain lets persistent sessions through. An empty node is closed to them as well.
+        if watch.sessions == Some(0) {
+            run.fleet.shut(saved).await?;
+        }
+    }
+    Ok(watch)
+}
+
+/// Proof that a node is ready, Synced and in the primary component. Only such a node gets clients.
+pub(crate) struct Ready(());
+
+/// Why a node must not have clients now; `None` when it may.
+async fn unfit(session: &mut Session) -> Result<Option<&'static str>, ClusterError> {
+    let now = provider(session).await?;
+    Ok(match (now.primary, now.ready, now.state) {
+        (true, true, 4) => None,
+        (false, ..) => Some("it has lost the other nodes (wsrep_cluster_status)"),
+        (_, false, _) => Some("it takes no statements (wsrep_ready is OFF)"),
+        _ => Some("it is not Synced"),
+    })
+}
+
+/// Waits until a node may have clients, or says why it may not. `meanwhile` runs after each look that fails.
+pub(crate) async fn wait_until_ready(
+    connector: &Connector,
+    name: &str,
+    within: Duration,
+    mut meanwhile: impl AsyncFnMut(),
+) -> Result<Ready, String> {
+    let deadline = Instant::now() + within;
+    loop {
+        let look = async { connector.look(connector.node(name)?, unfit).await };
+        let why = match look.await {
+            Ok(None) => return Ok(Ready(())),
+            Ok(Some(why)) => why.to_owned(),
+            Err(error) => error.to_string(),
+        };
+        if Instant::now() > deadline {
+            return Err(sentence(format!("Node {name} is kept from clients: {why}")));
+        }
+        meanwhile().await;
+        sleep(LOOK).await;
+    }
+}
+
+/// The same with the usual limit, and with the error of a balancer.
+pub(crate) async fn ready(connector: &Connector, name: &str) -> Result<Ready, Error> {
+    let ready = wait_until_ready(connector, name, READY_WITHIN, async || ()).await;
+    ready.map_err(|why| Error::new(Trouble::Refused, format!("node {name}"), why))
+}
+
+/// Puts every balancer back as it was found, and waits until the node serves.
+pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready) -> Result<(), Error> {
+    run.fleet.admit(saved).await?;
+    run.fleet.wait_until_served(saved).await?;
+    run.drain_was_lost = false;
+    run.writer.avoid(None).await;
+    if let Some(sampler) = &run.sampler {
+        sampler.let_in(&saved.node);
+    }
+    Ok(())
+}
+
+/// Waits until the node is ready, and admits it.
+pub(crate) async fn put_back(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    let ready = ready(&run.connector, &saved.node).await?;
+    admit(run, saved, ready).await
+}
+
+/// Reports that a node serves again. Returns the seconds since `started`.
+pub(crate) fn report_admitted(run: &ActiveRun<'_>, node: &str, started: Instant) -> f64 {
+    let seconds = started.elapsed().as_secs_f64();
+    run.reporter.report(Event::Admitted { node: node.to_owned(), seconds });
+    seconds
+}

@@ -1,0 +1,130 @@
+//! What the objects of a pass look like on one node, in a form that can be compared.
+
+use crate::cluster::{ClusterError, Session, snapshot};
+use crate::ddl::NEW_COLUMN_PREFIX;
+use crate::ddl::ast::Kind;
+use crate::plan::PlannedStatement;
+use crate::plan::facts::TableName;
+use crate::verify::{Definition, Object, ObjectKind, Scope};
+
+/// The objects that a pass is about.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Objects {
+    /// `db.table` of every statement, without repetition.
+    pub(crate) tables: Vec<TableName>,
+    /// What is compared.
+    pub(crate) scope: Scope,
+    /// Triggers that a copying tool has on a table for the time of the change; they are no part of it.
+    passing: Vec<(String, String)>,
+    /// Tables that have hidden columns for the time of the change.
+    hiding: Vec<TableName>,
+}
+
+/// Whether a statement is about accounts.
+fn is_on_users(kind: Kind) -> bool {
+    use Kind as K;
+    matches!(
+        kind,
+        K::CreateUser
+            | K::AlterUser
+            | K::DropUser
+            | K::RenameUser
+            | K::CreateRole
+            | K::DropRole
+            | K::SetRole
+            | K::SetDefaultRole
+            | K::SetPassword
+            | K::Grant
+            | K::Revoke
+    )
+}
+
+/// The objects that these statements are about. Where one names no table, or may touch more than it names, all objects
+/// of its database are.
+pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
+    let mut tables: Vec<TableName> = Vec::new();
+    let mut databases: Vec<String> = Vec::new();
+    let mut wide = false;
+    let mut users = false;
+    let (mut passing, mut hiding) = (Vec::new(), Vec::new());
+    for statement in statements {
+        if let Some(copy) = &statement.copy {
+            passing.extend(copy.triggers().map(|trigger| (copy.database.clone(), trigger)));
+        }
+        hiding.extend(statement.new_column.iter().map(|change| change.table.clone()));
+        users |= is_on_users(statement.effect.kind);
+        wide |= statement.idempotence.reaches_others;
+        databases.extend(statement.table().map(|table| table.database).or_else(|| statement.source.database.clone()));
+        databases.extend(statement.effect.names.iter().map(|name| name.database.clone()));
+        for table in statement.table().iter().chain(&statement.effect.tables) {
+            if !tables.contains(table) {
+                tables.push(table.clone());
+            }
+        }
+    }
+    databases.sort();
+    databases.dedup();
+    let mut scope =
+        if wide || tables.is_empty() { Scope::of_databases(databases) } else { Scope::of_tables(tables.clone()) };
+    scope.users = users;
+    // The table of a new trigger must be free, too.
+    let triggers = statements.iter().filter(|statement| statement.effect.kind == Kind::CreateTrigger);
+    tables.extend(triggers.filter_map(|statement| statement.effect.names.get(1).cloned()));
+    Objects { tables, scope, passing, hiding }
+}
+
+/// A fingerprint over the definitions of the objects as the node holds them now.
+///
+/// # Errors
+/// When the node cannot be asked, or a definition cannot be read.
+pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Result<String, ClusterError> {
+    let mut snapshot = snapshot(session, &objects.scope).await?;
+    snapshot.objects.retain(|object, _| {
+        object.kind != ObjectKind::Trigger
+            || objects.passing.iter().all(|(database, name)| *database != object.database || *name != object.name)
+    });
+    for table in &objects.hiding {
+        let object = Object::new(ObjectKind::Table, &table.database, &table.table);
+        if let Some(Definition::Known { sql, .. }) = snapshot.objects.get_mut(&object) {
+            let hidden = format!("`{NEW_COLUMN_PREFIX}");
+            *sql = sql.lines().filter(|line| !line.trim_start().starts_with(&hidden)).collect::<Vec<_>>().join("\n");
+        }
+    }
+    snapshot.fingerprint().ok_or_else(|| {
+        ClusterError::Unsupported(format!(
+            "The definition of an object on node {} cannot be read, so it cannot be compared.",
+            session.node()
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn statement(kind: &str, names: &[TableName]) -> PlannedStatement {
+        serde_json::from_value(json!({
+            "index": 1, "file": "-e", "line": 1, "sql": "", "kind": kind, "object": null, "names": names,
+            "operations": [], "algorithm": null, "lock": null,
+            "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
+            "method": "RSU", "reasons": [], "execute": "", "reaches_others": kind == "drop_table", "estimate": {},
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn names_may_hold_dots() {
+        for (database, table) in [("a.b", "t"), ("a", "b.t"), ("a", "t")] {
+            let names = [TableName::new(database, table)];
+            assert_eq!(objects(&[&statement("create_view", &names)]).tables, names);
+        }
+    }
+
+    #[test]
+    fn every_database_of_a_statement_is_compared() {
+        let scope = objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
+        assert!(scope.has_database("a") && scope.has_database("b") && !scope.has_database("c"));
+    }
+}

@@ -1,0 +1,499 @@
+//! Writes a run's journal through a node in service, and holds the lease by a heartbeat.
+//!
+//! [`JournalWriter::begin`] takes the lease for a new run, [`JournalWriter::take_over`] for one that stopped or whose holder died.
+//! Every write goes through one task that owns the journal's session, so beats and entries never collide. A
+//! [`JournalWriter`] that is dropped without [`JournalWriter::finish`] leaves its run as a dead process would: open, to be resumed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+
+use super::open_run::{held, left};
+use super::recorder::Recorder;
+use crate::balancer::Permit;
+use crate::cluster::journal::{Journal, NewRun, RunRow, Taken, WriteError};
+use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
+use crate::cluster::{ClusterError, Connector};
+use crate::config::Settings;
+use crate::failure::{ExitCode, Failure};
+use crate::run::{RunKind, RunState};
+
+/// How often it is looked whether something is to be kept of the run.
+const KEEP: Duration = Duration::from_secs(1);
+/// How long the end of a run waits for the last part of its record.
+const LAST_PART: Duration = Duration::from_secs(2);
+/// How often a rival's beat is looked at.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Writes the journal of a run that holds the lease.
+#[derive(Debug)]
+pub struct JournalWriter {
+    run: String,
+    /// The run around it, whose process keeps the lease when this one ends.
+    around: Option<String>,
+    database: String,
+    token: u64,
+    seq: u64,
+    orders: mpsc::Sender<Order>,
+    lost: watch::Receiver<Option<String>>,
+}
+
+enum Order {
+    Begin {
+        run: String,
+        new: NewRun,
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    Write {
+        run: String,
+        seq: u64,
+        step: String,
+        body: Value,
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    ChangePlan {
+        run: String,
+        plan: Value,
+        entry: Option<(u64, Value)>,
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    Finish {
+        run: String,
+        around: Option<String>,
+        state: RunState,
+        summary: Value,
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    Avoid {
+        node: Option<String>,
+        done: oneshot::Sender<()>,
+    },
+    Thread {
+        done: oneshot::Sender<Option<(String, u64)>>,
+    },
+    Beat {
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    Record {
+        run: String,
+        recorder: Recorder,
+        done: oneshot::Sender<()>,
+    },
+}
+
+/// Why an entry was not written.
+#[derive(Debug)]
+pub enum JournalError {
+    /// Another run holds the lease; nothing more may be done.
+    Lost(String),
+    /// No node takes the journal.
+    Unwritable(String),
+}
+
+impl std::fmt::Display for JournalError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Lost(text) => f.write_str(text),
+            Self::Unwritable(text) => write!(f, "The journal could not be written: {text}"),
+        }
+    }
+}
+
+/// What `resume` and `abort` find.
+#[derive(Debug)]
+pub struct FoundRun {
+    /// The run.
+    pub run: RunRow,
+    /// The number, the step and the body of its last entry.
+    pub last: Option<(u64, String, Value)>,
+}
+
+impl FoundRun {
+    /// A run that has ended half-way has recorded where. When that is gone, its effects are unknown (exit 7).
+    pub(crate) fn has_lost_its_steps(&self) -> Option<Failure> {
+        (self.last.is_none() && !self.run.summary.is_null()).then(|| {
+            let text = format!("The journal has lost the steps of run {}: what it has done is not known.", self.run.id);
+            Failure::new(ExitCode::Unknown, text)
+                .hint(
+                    "`schema verify` shows where the nodes differ, and the DDL that repairs it. `schema status` \
+                       shows nodes that are out of rotation.",
+                )
+                .hint("Once both are in order, `schema abort --forget` closes the run.")
+                .next("schema verify")
+        })
+    }
+}
+
+impl JournalWriter {
+    /// Takes the lease for a new run. A run that is open must be resumed or aborted first.
+    ///
+    /// # Errors
+    /// When another run holds the lease or is open (exit 3), or when the journal cannot be used (exit 4).
+    pub async fn begin(connector: &Connector, settings: &Settings, new: NewRun) -> Result<Self, Failure> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        journal.create().await.map_err(|error| unusable(&error, settings))?;
+        let run = new_id();
+        loop {
+            let seen = lease_or_wait(&mut journal).await?;
+            if new.kind != RunKind::Lock
+                && let Some(open) = journal.open_run(None).await?
+            {
+                return Err(left(&mut journal, open).await?);
+            }
+            match journal.take(&run, Some(&new), &seen).await? {
+                Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
+                Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
+                // Another run came and went, and may have left something open.
+                Taken::Moved => {}
+            }
+        }
+    }
+
+    /// Takes the lease for the open run of that kind, when there is one.
+    ///
+    /// # Errors
+    /// As [`JournalWriter::begin`].
+    pub async fn take_over(
+        connector: &Connector,
+        settings: &Settings,
+        kind: RunKind,
+    ) -> Result<Option<(Self, FoundRun)>, Failure> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        if !journal.exists().await? {
+            return Ok(None);
+        }
+        loop {
+            if journal.open_run(Some(kind)).await?.is_none() {
+                return Ok(None);
+            }
+            let seen = lease_or_wait(&mut journal).await?;
+            // Whoever held the lease until now may have ended it.
+            let Some(run) = journal.open_run(Some(kind)).await? else { return Ok(None) };
+            match journal.take(&run.id, None, &seen).await? {
+                Taken::Ours(token) => {
+                    // Read only now: until the lease was ours somebody may have written.
+                    let last = journal.last_entry(&run.id).await?;
+                    let seq = last.as_ref().map_or(0, |(seq, ..)| *seq);
+                    return Ok(Some((Self::start(journal, run.id.clone(), token, seq), FoundRun { run, last })));
+                }
+                Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
+                Taken::Moved => {}
+            }
+        }
+    }
+
+    /// The open run of that kind, without taking it over.
+    ///
+    /// # Errors
+    /// As [`JournalWriter::begin`]: also when its process lives.
+    pub async fn look(connector: &Connector, settings: &Settings, kind: RunKind) -> Result<Option<FoundRun>, Failure> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        if !journal.exists().await? || journal.open_run(Some(kind)).await?.is_none() {
+            return Ok(None);
+        }
+        lease_or_wait(&mut journal).await?;
+        let Some(run) = journal.open_run(Some(kind)).await? else { return Ok(None) };
+        let last = journal.last_entry(&run.id).await?;
+        journal.close().await;
+        Ok(Some(FoundRun { run, last }))
+    }
+
+    fn start(journal: Journal, run: String, token: u64, seq: u64) -> Self {
+        let database = journal.database().to_owned();
+        let (orders, inbox) = mpsc::channel(8);
+        let (loss, lost) = watch::channel(None);
+        tokio::spawn(keep(journal, token, inbox, loss));
+        Self { run, around: None, database, token, seq, orders, lost }
+    }
+
+    /// Begins a run within this one. The lease stays with this process from the one's beginning to the other's end.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub(crate) async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
+        let run = new_id();
+        let begun = run.clone();
+        self.ask(|done| Order::Begin { run: begun, new, done }).await?;
+        Ok(Self {
+            run,
+            around: Some(self.run.clone()),
+            database: self.database.clone(),
+            token: self.token,
+            seq: 0,
+            orders: self.orders.clone(),
+            lost: self.lost.clone(),
+        })
+    }
+
+    /// The quoted name of the journal's database.
+    pub fn database(&self) -> &str {
+        &self.database
+    }
+
+    /// The run's id.
+    pub fn run(&self) -> &str {
+        &self.run
+    }
+
+    /// The fencing token.
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Writes the next entry: the step that is about to be done, and what another process needs to go on from there.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub async fn write(&mut self, step: &str, body: &Value) -> Result<(), JournalError> {
+        self.seq += 1;
+        let (run, seq, step, body) = (self.run.clone(), self.seq, step.to_owned(), body.clone());
+        self.ask(|done| Order::Write { run, seq, step, body, done }).await
+    }
+
+    /// The run goes on with another plan, from this state; without one nothing was done yet. Both are written, or neither is.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub(crate) async fn change_plan(&mut self, plan: Value, body: Option<Value>) -> Result<(), JournalError> {
+        self.seq += 1;
+        let (run, entry) = (self.run.clone(), body.map(|body| (self.seq, body)));
+        self.ask(|done| Order::ChangePlan { run, plan, entry, done }).await
+    }
+
+    /// What the recorder holds is kept in the journal from now on, as far as that is possible. Ends when its table is there:
+    /// the run's own statements must not find its CREATE TABLE running.
+    pub(crate) async fn record(&self, recorder: Recorder) {
+        self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
+    }
+
+    /// Writes go through any node but this one from now on.
+    pub(crate) async fn avoid(&self, node: Option<&str>) {
+        self.order(|done| Order::Avoid { node: node.map(str::to_owned), done }).await;
+    }
+
+    /// The node and the thread of the journal's session, which is no client's.
+    pub async fn thread(&self) -> Option<(String, u64)> {
+        self.order(|done| Order::Thread { done }).await?
+    }
+
+    /// Ends the run and gives the lease back.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub async fn finish(&mut self, state: RunState, summary: &Value) -> Result<(), JournalError> {
+        let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
+        self.ask(|done| Order::Finish { run, around, state, summary, done }).await
+    }
+
+    /// Closes a run that a person has ended by hand.
+    ///
+    /// # Errors
+    /// When the journal cannot be written; the run is open then.
+    pub async fn forget(mut self) -> Result<(), Failure> {
+        let summary = json!({ "outcome": "forgotten", "text": "Closed by hand with `schema abort --forget`." });
+        let ended = self.finish(RunState::Forgotten, &summary).await;
+        ended.map_err(|error| Failure::new(ExitCode::Resumable, format!("The run could not be closed. {error}")))
+    }
+
+    /// Releases the lease of a run that does not go on because of this failure; the run stays open.
+    pub(crate) async fn leave_open(mut self, run: &RunRow, why: impl Into<Failure>) -> Failure {
+        let state = if run.state == RunState::Unknown { run.state } else { RunState::Stopped };
+        // If that fails the lease times out by itself, and the run is open as well.
+        let _ = self.finish(state, &run.summary).await;
+        why.into()
+    }
+
+    /// Waits until the lease is lost, and returns to whom. Never ends while it is held.
+    pub fn lost(&self) -> impl Future<Output = String> + use<> {
+        let mut lost = self.lost.clone();
+        async move {
+            match lost.wait_for(Option::is_some).await.map(|text| text.clone()) {
+                Ok(text) => text.unwrap_or_default(),
+                // The task that writes is gone because the run is finished.
+                Err(_) => std::future::pending().await,
+            }
+        }
+    }
+
+    /// For the balancers: whether the lease is still held, as the journal has it at that moment. Where no node can be asked, nobody
+    /// has taken it.
+    pub(crate) fn permit(&self) -> Permit {
+        // The keeper ends with the writer.
+        let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
+        Arc::new(move || {
+            let (orders, lost) = (orders.upgrade(), lost.clone());
+            Box::pin(async move {
+                let (done, answer) = oneshot::channel();
+                let Some(orders) = orders.filter(|_| lost.borrow().is_none()) else { return false };
+                orders.send(Order::Beat { done }).await.is_ok() && !matches!(answer.await, Ok(Err(WriteError::Lost(_))))
+            })
+        })
+    }
+
+    async fn ask(
+        &mut self,
+        order: impl FnOnce(oneshot::Sender<Result<(), WriteError>>) -> Order,
+    ) -> Result<(), JournalError> {
+        if let Some(text) = self.lost.borrow().clone() {
+            return Err(JournalError::Lost(text));
+        }
+        match self.order(order).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(WriteError::Lost(lease))) => Err(JournalError::Lost(lost_to(&lease))),
+            Some(Err(WriteError::Cluster(error))) => Err(JournalError::Unwritable(error.to_string())),
+            None => Err(JournalError::Unwritable("the task that writes the journal has ended".to_owned())),
+        }
+    }
+
+    /// Gives the task an order and waits for its answer. `None` when the task has ended.
+    async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> Option<T> {
+        let (done, answer) = oneshot::channel();
+        self.orders.send(order(done)).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+/// The task that owns the journal's session.
+async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>, loss: watch::Sender<Option<String>>) {
+    let mut beats = interval_at(Instant::now() + BEAT, BEAT);
+    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut parts = interval_at(Instant::now() + KEEP, KEEP);
+    parts.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // For nested runs, this is the inner run's recorder.
+    let mut recorder: Option<(String, Recorder)> = None;
+    // Whoever takes the run over goes on with higher numbers.
+    let mut part = token << 24;
+    loop {
+        let outcome = tokio::select! {
+            biased;
+            order = inbox.recv() => match order {
+                None => break,
+                Some(Order::Avoid { node, done }) => {
+                    journal.avoid(node).await;
+                    let _ = done.send(());
+                    continue;
+                }
+                Some(Order::Thread { done }) => {
+                    let _ = done.send(journal.thread());
+                    continue;
+                }
+                Some(Order::Record { run, recorder: recording, done }) => {
+                    match journal.create_track().await {
+                        Ok(()) => recorder = Some((run, recording)),
+                        Err(error) => tracing::info!("No record of the run is kept: {error}"),
+                    }
+                    let _ = done.send(());
+                    continue;
+                }
+                Some(Order::Begin { run, new, done }) => {
+                    beats.reset();
+                    (journal.begin_inner(token, &run, &new).await, Some(done))
+                }
+                Some(Order::Beat { done }) => {
+                    beats.reset();
+                    (journal.beat(token).await, Some(done))
+                }
+                Some(Order::Write { run, seq, step, body, done }) => {
+                    beats.reset();
+                    (journal.write(token, &run, seq, &step, &body).await, Some(done))
+                }
+                Some(Order::ChangePlan { run, plan, entry, done }) => {
+                    (journal.change_plan(token, &run, &plan, entry.as_ref()).await, Some(done))
+                }
+                Some(Order::Finish { run, around: Some(around), state, summary, done }) => {
+                    beats.reset();
+                    let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
+                    if let Some((of, recorder)) = recorder.take() {
+                        let _ = timeout(LAST_PART, recorder.write(&mut journal, &of, &mut part, true)).await;
+                    }
+                    (outcome, Some(done))
+                }
+                Some(Order::Finish { run, around: None, state, summary, done }) => {
+                    let outcome = journal.finish(token, &run, state, &summary).await;
+                    if let Some((of, recorder)) = &recorder {
+                        let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
+                    }
+                    let _ = done.send(outcome);
+                    journal.close().await;
+                    return;
+                }
+            },
+            _ = beats.tick() => match &recorder {
+                Some((_, recorder)) => (recorder.timed(journal.beat(token)).await, None),
+                None => (journal.beat(token).await, None),
+            },
+            _ = parts.tick(), if recorder.is_some() => {
+                if let Some((of, recorder)) = &recorder {
+                    recorder.write(&mut journal, of, &mut part, false).await;
+                }
+                continue;
+            }
+        };
+        if let (Err(WriteError::Lost(lease)), _) = &outcome {
+            let _ = loss.send(Some(lost_to(lease)));
+        }
+        match outcome {
+            (outcome, Some(done)) => {
+                let _ = done.send(outcome);
+            }
+            (Err(WriteError::Cluster(error)), None) => tracing::warn!("The lease's heartbeat failed: {error}"),
+            _ => {}
+        }
+    }
+}
+
+fn lost_to(lease: &LeaseRow) -> String {
+    match &lease.run {
+        Some(run) => format!("The lease was taken over by {} for run {run}; this run stops here.", lease.who()),
+        None => "The lease was taken over, and given back since; this run stops here.".to_owned(),
+    }
+}
+
+/// Waits until it is certain that the lease is free, held by somebody alive, or held by somebody dead. Gives it when it
+/// may be taken.
+async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
+    let first = journal.lease().await?;
+    if first.run.is_none() || first.is_gone() {
+        return Ok(first);
+    }
+    let since = Instant::now();
+    journal.connector().waits_for(format!("checking whether {}, which holds the lease, is still running", first.who()));
+    tracing::info!("The lease is held by {}; checking whether it is still running.", first.who());
+    while since.elapsed() < DEAD_AFTER {
+        tokio::time::sleep(LOOK).await;
+        let now = journal.lease().await?;
+        if now.run.is_none() {
+            return Ok(now);
+        }
+        if now != first {
+            return Err(held(journal, &now).await);
+        }
+    }
+    Ok(first)
+}
+
+fn unusable(error: &ClusterError, settings: &Settings) -> Failure {
+    let database = &settings.journal.database;
+    let failure =
+        Failure::new(ExitCode::Unobservable, format!("The journal in database {database} cannot be used: {error}"));
+    if error.is_denied() {
+        failure.hint(format!(
+            "The user needs CREATE, SELECT, INSERT, UPDATE on {database}.*; `[journal] database` names another database."
+        ))
+    } else {
+        failure
+    }
+}
+
+/// An id that sorts by time and that two processes do not share: UTC to the second, then six digits drawn from
+/// the process, the host, the time to the nanosecond and chance.
+fn new_id() -> String {
+    let now = jiff::Timestamp::now();
+    let drawn = format!("{:?} {}", Holder::this(), now.as_nanosecond());
+    let digits: String = Sha256::digest(drawn).iter().take(3).map(|byte| format!("{byte:02x}")).collect();
+    format!("{}-{digits}", now.strftime("%Y%m%d-%H%M%S"))
+}

@@ -1,0 +1,181 @@
+//! Looking at the nodes.
+
+use std::collections::BTreeMap;
+
+use super::fingerprint::{Objects, fingerprint};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::plan::check::names;
+
+/// The state of a node's provider, in one round trip.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Provider {
+    pub(crate) state: u64,
+    pub(crate) desync: bool,
+    pub(crate) desync_count: u64,
+    pub(crate) last_committed: u64,
+    pub(crate) recv_queue: u64,
+    pub(crate) ready: bool,
+    pub(crate) primary: bool,
+    pub(crate) cluster_size: u64,
+    pub(crate) cluster_uuid: String,
+    pub(crate) conversions: String,
+    pub(crate) osu_method: String,
+}
+
+const PROVIDER: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conversions, @@GLOBAL.wsrep_OSU_method; SELECT \
+    VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN ('WSREP_LOCAL_STATE', \
+    'WSREP_DESYNC_COUNT', 'WSREP_LAST_COMMITTED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_READY', 'WSREP_CLUSTER_STATUS', \
+    'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID')";
+
+/// Asks a node for the state of its provider.
+pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterError> {
+    let sets = session.query_all(PROVIDER).await?;
+    let [variables, status] = &sets[..] else {
+        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() });
+    };
+    let mut values = BTreeMap::new();
+    for row in status.iter() {
+        values.insert(row.get::<String>(0)?.to_ascii_uppercase(), row.get::<String>(1)?);
+    }
+    let number = |name: &str| values.get(name).and_then(|value| value.parse().ok()).unwrap_or_default();
+    let word = |name: &str| values.get(name).cloned().unwrap_or_default();
+    let row = variables.first();
+    let variable = |column: usize| -> Result<String, ClusterError> {
+        Ok(row.map(|row| row.get::<Option<String>>(column)).transpose()?.flatten().unwrap_or_default())
+    };
+    Ok(Provider {
+        state: number("WSREP_LOCAL_STATE"),
+        desync: matches!(variable(0)?.as_str(), "1" | "ON"),
+        desync_count: number("WSREP_DESYNC_COUNT"),
+        last_committed: number("WSREP_LAST_COMMITTED"),
+        recv_queue: number("WSREP_LOCAL_RECV_QUEUE"),
+        ready: word("WSREP_READY") == "ON",
+        primary: word("WSREP_CLUSTER_STATUS") == "Primary",
+        cluster_size: number("WSREP_CLUSTER_SIZE"),
+        cluster_uuid: word("WSREP_CLUSTER_STATE_UUID"),
+        conversions: variable(1)?,
+        osu_method: variable(2)?,
+    })
+}
+
+/// A statement of another session.
+pub(crate) struct Busy {
+    pub(crate) text: String,
+    /// It came from another node.
+    pub(crate) applied: bool,
+}
+
+/// The user of the threads that apply what other nodes have written.
+const APPLIER: &str = "system user";
+
+/// The condition that what a session runs changes a table, or begins with one of these words; comments and
+/// SET STATEMENT .. FOR may stand before.
+pub(crate) fn changes_or(words: &[&str]) -> String {
+    const CHANGES: &str = "alter|create|drop|rename|optimize|truncate|repair";
+    const BEFORE: &str =
+        "[[:space:]]|/[*].*?[*]/|/[*]M?![0-9]*|set[[:space:]]+statement[[:space:]].*?[[:space:]]for[[:space:]]";
+    let words: String = words.iter().map(|word| format!("|{word}")).collect();
+    format!("INFO REGEXP '(?s)^({BEFORE})*({CHANGES}{words})[[:space:]]'")
+}
+
+/// The statements of other sessions that change one of these tables. An applier that works on a statement which came
+/// to all nodes shows its text, and the command `Sleep` (seen on 10.11.19). One that has not got to it shows nothing.
+async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, ClusterError> {
+    let rows = session
+        .query(&format!(
+            "SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE (COMMAND IN ('Query', 'Execute') OR USER = \
+             '{APPLIER}') AND {} AND ID <> CONNECTION_ID()",
+            changes_or(&[])
+        ))
+        .await?;
+    for row in rows.iter() {
+        let info: String = row.get("INFO")?;
+        if objects.tables.iter().any(|table| names(&info, &table.table)) {
+            let (id, user): (u64, String) = (row.get("ID")?, row.get("USER")?);
+            let start: String = info.chars().take(80).collect();
+            let text = format!("`{start}` of {user} (thread {id}) is running.");
+            return Ok(Some(Busy { text, applied: user == APPLIER }));
+        }
+    }
+    Ok(None)
+}
+
+/// What one node says.
+pub(crate) struct Look {
+    pub(crate) provider: Provider,
+    pub(crate) schema: String,
+    pub(crate) busy: Option<Busy>,
+    /// A value that does not fit, or is not known to fit.
+    pub(crate) misfit: Option<String>,
+}
+
+impl Look {
+    /// The node lost the others while it was desynced, and has found them again. It takes no statements before
+    /// `wsrep_desync` is OFF (seen on 10.11.19), and nothing runs there that this could disturb.
+    pub(crate) fn is_deaf(&self) -> bool {
+        self.provider.desync && !self.provider.ready && self.busy.is_none()
+    }
+}
+
+pub(crate) async fn look(
+    observer: &mut Option<Session>,
+    connector: &Connector,
+    node: &Node,
+    objects: &Objects,
+) -> Result<Look, ClusterError> {
+    if !observer.as_ref().is_some_and(Session::is_usable) {
+        *observer = Some(connector.observer(node).await?);
+    }
+    let Some(session) = observer else { return Err(ClusterError::Unusable { node: node.name.clone() }) };
+    let provider = provider(session).await?;
+    if !provider.primary {
+        let text = format!("Node {} has lost the other nodes (wsrep_cluster_status).", node.name);
+        return Err(ClusterError::Unsupported(text));
+    }
+    Ok(Look {
+        schema: fingerprint(session, objects).await?,
+        busy: busy(session, objects).await?,
+        misfit: None,
+        provider,
+    })
+}
+
+/// For each schema one of the nodes that hold it, by number: one that is level with the cluster where there is one.
+pub(crate) fn one_of_each(looks: &[Result<Look, ClusterError>]) -> Vec<usize> {
+    let level = |look: &Look| look.provider.state == 4 && !look.provider.desync;
+    let mut chosen: BTreeMap<&str, usize> = BTreeMap::new();
+    for (node, look) in looks.iter().enumerate() {
+        let Ok(look) = look else { continue };
+        let at = chosen.entry(&look.schema).or_insert(node);
+        if level(look) && !looks[*at].as_ref().is_ok_and(level) {
+            *at = node;
+        }
+    }
+    chosen.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_node_of_each_schema_answers_for_its_rows() {
+        let node = |schema: &str, state| {
+            let provider = Provider { state, desync: state != 4, ..Provider::default() };
+            Ok(Look { provider, schema: schema.into(), busy: None, misfit: None })
+        };
+        let away = || Err(ClusterError::Unusable { node: "n2".into() });
+        for (looks, asked) in [
+            (vec![node("old", 4), node("old", 4), node("old", 4)], vec![0]),
+            (vec![node("new", 4), node("old", 4), node("old", 4)], vec![0, 1]),
+            // The one that is level knows more, but one that is not is better than none.
+            (vec![node("old", 2), node("old", 4), node("new", 2)], vec![1, 2]),
+            (vec![node("old", 4), away(), node("new", 4)], vec![0, 2]),
+            (vec![away()], vec![]),
+        ] {
+            let mut found = one_of_each(&looks);
+            found.sort_unstable();
+            assert_eq!(found, asked);
+        }
+    }
+}

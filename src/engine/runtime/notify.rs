@@ -1,0 +1,113 @@
+//! Notifies somebody that a run begins, waits for a person, or has ended: the site's own command, with JSON on its standard
+//! input. It is started and left to itself, so it can neither hold a run up nor end it, and it outlives this process.
+
+use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::cluster::lease::Holder;
+use crate::report::metrics::needs_person;
+use crate::report::track::Board;
+use crate::run::RunKind;
+
+/// The longest text of a message: what is written must fit into the pipe at once.
+const TEXT: usize = 4_000;
+
+/// What has happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum News {
+    Started,
+    /// Something has to be done before the run can go on.
+    Waiting,
+    Finished,
+}
+
+/// The message for the command.
+pub(crate) fn message(news: News, board: &Board, text: &str) -> Value {
+    let holder = Holder::this();
+    let word = match news {
+        News::Started => "started",
+        News::Waiting => "waiting",
+        News::Finished => "finished",
+    };
+    let end = board.end.as_ref().filter(|_| news == News::Finished);
+    let next = match end.map(|end| end.outcome.as_str()) {
+        Some("resumable" | "stopped") => Some(RunKind::from(board.command.as_str()).resume_command()),
+        Some("unknown") => Some("schema verify"),
+        _ => None,
+    };
+    let needed = news == News::Waiting || next.is_some() || end.is_some_and(|end| needs_person(end.exit_code));
+    json!({
+        "v": 1,
+        "event": word,
+        "needs_person": needed,
+        "run": board.run,
+        "command": board.command,
+        "title": board.title,
+        "text": text.chars().take(TEXT).collect::<String>(),
+        "outcome": end.map(|end| &end.outcome),
+        "exit_code": end.map(|end| end.exit_code),
+        "next": next,
+        "user": holder.user,
+        "host": holder.host,
+        "ts": jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+    })
+}
+
+/// Starts the command, where there is one.
+pub(crate) fn send(command: &str, message: &Value) {
+    if command.is_empty() {
+        return;
+    }
+    // A group of its own: Ctrl-C is meant for the run.
+    let started = Command::new("sh")
+        .args(["-c", command])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn();
+    match started {
+        Ok(mut child) => {
+            if let Some(mut input) = child.stdin.take() {
+                // The command is free to ignore its input.
+                let _ = input.write_all(format!("{message}\n").as_bytes());
+            }
+            thread::spawn(move || match child.wait() {
+                Ok(status) if !status.success() => tracing::warn!("The command of [notify] failed: {status}."),
+                _ => {}
+            });
+        }
+        Err(error) => tracing::warn!("The command of [notify] could not be started: {error}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+
+    #[test]
+    fn the_command_gets_the_message_and_holds_nobody_up() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("sent");
+        let mut board = Board { run: "r1".into(), command: "apply".into(), ..Board::default() };
+        board.finish("resumable", 6, "n2 is gone");
+        let message = message(News::Finished, &board, "n2 is gone");
+        let begun = Instant::now();
+        send(&format!("sleep 0.3; cat > {0}.part; mv {0}.part {0}", file.display()), &message);
+        send("exec false", &message);
+        send("/no/such/program", &message);
+        assert!(begun.elapsed() < Duration::from_millis(300));
+        while !file.exists() && begun.elapsed() < Duration::from_secs(10) {
+            thread::sleep(Duration::from_millis(20));
+        }
+        let sent: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+        assert_eq!((&sent["event"], &sent["needs_person"]), (&json!("finished"), &json!(true)));
+        assert_eq!((&sent["next"], &sent["exit_code"]), (&json!("schema resume"), &json!(6)));
+    }
+}

@@ -1,0 +1,222 @@
+//! Whether a run is in progress or stopped half-way: what every other command reports first meanwhile.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::upgrade_record::left_out;
+use crate::cluster::journal::{Journal, RunRow, WITHIN};
+use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
+use crate::cluster::{ClusterError, Connector};
+use crate::config::Settings;
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::plan::facts::TableName;
+use crate::run::{Life, OpenRun, Record, RunKind, RunState};
+
+/// How often a heartbeat is looked at.
+const LOOK: Duration = Duration::from_millis(500);
+/// How long a look may wait for what the cluster has committed. A statement in TOI holds up reads as well as heartbeats.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The run that is open, and whether a process is working on it. `None` where there is none, or no journal yet.
+///
+/// # Errors
+/// When the journal cannot be read.
+pub(crate) async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
+    look(connector, settings, false).await
+}
+
+/// The run of that id, if the journal says that it is running, and its process has ended.
+///
+/// # Errors
+/// When the journal cannot be read.
+pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> Result<Option<OpenRun>, ClusterError> {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let mut left = None;
+    if let Some(run) = journal.run(run).await?.filter(|run| run.state == RunState::Running) {
+        let lease = journal.lease().await?;
+        let life = life(&mut journal, &run, lease).await;
+        left = Some(described(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
+    }
+    journal.close().await;
+    Ok(left)
+}
+
+/// With `rivals` also a lock or a calibration that holds the lease.
+async fn look(connector: &Connector, settings: &Settings, rivals: bool) -> Result<Option<OpenRun>, ClusterError> {
+    let database = &settings.journal.database;
+    let mut journal = Journal::new(connector.clone(), database);
+    journal.open().await?;
+    let found = match timeout(PATIENCE, found(&mut journal, rivals)).await {
+        Ok(Ok(Some((run, lease)))) => {
+            let life = life(&mut journal, &run, lease).await;
+            Ok(Some(described(&mut journal, run, life).await?))
+        }
+        Ok(found) => found.map(|_| None),
+        // Somebody's statement runs on all nodes, most likely that of the run.
+        Err(_) => {
+            let mut journal = Journal::as_known(connector.clone(), database);
+            let run = match found(&mut journal, rivals).await? {
+                Some((run, lease)) => {
+                    let life = if holds(&lease, &run) { Life::Alive } else { at_rest(&run) };
+                    Some(described(&mut journal, run, life).await?)
+                }
+                None => None,
+            };
+            journal.close().await;
+            Ok(run)
+        }
+    };
+    journal.close().await;
+    found
+}
+
+/// Sees that no run is open, before a command that changes the cluster looks at anything else. What the journal does not show
+/// now shows when the command takes the lease.
+///
+/// # Errors
+/// The run that is open (exit 3), unless it is one that the command itself goes on with.
+pub(crate) async fn refuse_open(
+    connector: &Connector,
+    settings: &Settings,
+    goes_on_with: impl Fn(&OpenRun) -> bool,
+) -> Result<(), Failure> {
+    match look(connector, settings, true).await {
+        Ok(Some(open)) if open.life == Life::Alive || open.must_be_ended() && !goes_on_with(&open) => {
+            Err(open.refusal())
+        }
+        Ok(_) => Ok(()),
+        Err(error) => {
+            tracing::info!("It is unknown whether a run is open: {error}");
+            Ok(())
+        }
+    }
+}
+
+/// The refusal because somebody alive holds the lease.
+pub(crate) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
+    let id = lease.run.as_deref().unwrap_or_default();
+    let described = match journal.run(id).await {
+        Ok(Some(run)) => described(journal, run, Life::Alive).await.ok(),
+        _ => None,
+    };
+    let refusal = described.map(|open| open.refusal());
+    refusal.unwrap_or_else(|| {
+        Failure::refused(format!(
+            "Another run holds the cluster's lease: {}, run {id}. Nothing was changed.",
+            lease.who()
+        ))
+        .next("schema status")
+    })
+}
+
+/// The refusal because a run is open that no process is working on.
+pub(crate) async fn left(journal: &mut Journal, run: RunRow) -> Result<Failure, ClusterError> {
+    let life = at_rest(&run);
+    Ok(described(journal, run, life).await?.refusal())
+}
+
+async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, LeaseRow)>, ClusterError> {
+    if !journal.exists().await? {
+        return Ok(None);
+    }
+    let open = journal.open_run(None).await?;
+    if open.is_none() && !rivals {
+        return Ok(None);
+    }
+    let lease = journal.lease().await?;
+    let run = match (open, &lease.run) {
+        (None, Some(holder)) => journal.run(holder).await?,
+        (open, _) => open,
+    };
+    Ok(run.map(|run| (run, lease)))
+}
+
+/// Whether the run's process holds the lease, as far as can be seen without waiting. A part of another run goes by its lease.
+fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
+    let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
+    let ids = [Some(run.id.as_str()), around];
+    lease.run.as_deref().is_some_and(|holder| ids.contains(&Some(holder))) && !lease.is_gone()
+}
+
+/// What has become of a run that no process is working on.
+fn at_rest(run: &RunRow) -> Life {
+    // A run that ends writes so; one that still says that it runs was cut off.
+    if run.state == RunState::Running { Life::Dead } else { Life::Stopped }
+}
+
+/// Watches the heartbeat of the run's process, where it may live.
+async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
+    if !holds(&first, run) {
+        return at_rest(run);
+    }
+    let since = Instant::now();
+    while since.elapsed() < DEAD_AFTER {
+        sleep(LOOK).await;
+        match timeout(PATIENCE, journal.lease()).await {
+            Ok(Ok(now)) if now == first => {}
+            // It has moved, or a statement holds up everything that would move it.
+            _ => return Life::Alive,
+        }
+    }
+    Life::Dead
+}
+
+async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<OpenRun, ClusterError> {
+    let (last_step, body) = match journal.last_entry(&run.id).await? {
+        Some((_, step, body)) => (Some(step), body),
+        None => (None, Value::Null),
+    };
+    let title = title_of(&run);
+    Ok(OpenRun {
+        guarded: guarded(&run, &body),
+        out_of_service: out_of_service(&run, body),
+        lease_held: life == Life::Alive,
+        life,
+        run: run.id,
+        kind: run.kind,
+        state: run.state,
+        title,
+        holder: run.holder,
+        started: run.started,
+        last_step,
+    })
+}
+
+/// The tables with triggers of the run, by its last entry in the journal.
+fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
+    if body["state"]["guards"] != Value::Bool(true) {
+        return Vec::new();
+    }
+    let pass = body["state"]["pass"].as_u64().and_then(|pass| usize::try_from(pass).ok()).unwrap_or_default();
+    let indexes = run.plan["passes"][pass]["statements"].as_array().cloned().unwrap_or_default();
+    let statements = run.plan["statements"].as_array().into_iter().flatten();
+    let of_pass = statements.filter(|statement| indexes.contains(&statement["index"]));
+    let tables =
+        of_pass.filter_map(|statement| serde_json::from_value::<TableName>(statement["guards"]["table"].clone()).ok());
+    tables.map(|table| table.to_string()).collect()
+}
+
+/// The nodes that the run has taken out of service or was about to, by its last entry in the journal.
+fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
+    match run.kind {
+        RunKind::Apply => {
+            let state: Option<Record> = serde_json::from_value(body["state"].take()).ok();
+            let names = run.plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let nodes = names.zip(state.into_iter().flat_map(|state| state.nodes));
+            nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name.to_owned()).collect()
+        }
+        RunKind::Upgrade => left_out(run, body),
+        RunKind::BalancerCheck => body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// What a run is called: by its statements, where it has a plan with some. Anyone who can write to the journal could call it anything.
+pub(crate) fn title_of(run: &RunRow) -> String {
+    let plan = Some(&run.plan).filter(|_| run.kind == RunKind::Apply);
+    plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())
+        .map_or_else(|| run.title.clone(), |plan: Plan| plan.title())
+}

@@ -1,0 +1,105 @@
+//! Sends the events of a run to the recorder and to whoever listens.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::recorder::Recorder;
+use crate::event::{EVENT_VERSION, Event, EventSink, Seconds, Stamped};
+use crate::failure::{ExitCode, Failure};
+use crate::plan::check::{Finding, Verdict};
+use crate::run::Outcome;
+
+/// How often it is repeated that the run still waits for the same thing.
+const WAITING_AGAIN: Duration = Duration::from_secs(10);
+
+/// Whoever a run reports to.
+pub trait Listener: EventSink {
+    /// The recorder that it reads the run's state from. Without one, the run has its own.
+    fn recorder(&self) -> Recorder {
+        Recorder::default()
+    }
+}
+
+/// Reports the events of one run. Clones report to the same listeners.
+#[derive(Clone)]
+pub(crate) struct Reporter<'a> {
+    pub(crate) recorder: Recorder,
+    sink: Rc<RefCell<&'a mut dyn Listener>>,
+    run: String,
+    started: Instant,
+    /// What the run was last said to wait for, and when.
+    waiting: Option<(String, Instant)>,
+}
+
+impl<'a> Reporter<'a> {
+    pub(crate) fn new(run: &str, sink: &'a mut dyn Listener) -> Self {
+        let (recorder, sink) = (sink.recorder(), Rc::new(RefCell::new(sink)));
+        Self { recorder, sink, run: run.to_owned(), started: Instant::now(), waiting: None }
+    }
+
+    pub(crate) fn report(&self, event: Event) {
+        let event = stamped(&self.run, self.elapsed(), event);
+        self.recorder.event(&event);
+        self.sink.borrow_mut().event(&event);
+    }
+
+    pub(crate) fn hint(&self, node: Option<&str>, text: impl Into<String>) {
+        self.report(Event::Hint { node: node.map(str::to_owned), text: text.into() });
+    }
+
+    /// Reports what the run waits for: when it is something new, and now and then.
+    pub(crate) fn waiting(&mut self, why: &str) {
+        let known = self.waiting.as_ref().is_some_and(|(text, at)| text == why && at.elapsed() < WAITING_AGAIN);
+        if !known {
+            self.waiting = Some((why.to_owned(), Instant::now()));
+            self.report(Event::Waiting { text: why.to_owned() });
+        }
+    }
+
+    /// Seconds since the run began.
+    pub(crate) fn elapsed(&self) -> f64 {
+        self.started.elapsed().as_secs_f64()
+    }
+}
+
+fn stamped(run: &str, at: f64, event: Event) -> Stamped {
+    Stamped { v: EVENT_VERSION, ts: format!("{:.3}", jiff::Timestamp::now()), run: run.to_owned(), at, event }
+}
+
+/// Reports an event before a run has begun, or where there is none.
+pub(crate) fn report_without_run(event: Event, sink: &mut dyn EventSink) {
+    sink.event(&stamped("", 0.0, event));
+}
+
+/// Reports what the checks before a run have found, as `check` events.
+pub(crate) fn report_checks(findings: &[Finding], sink: &mut dyn EventSink) {
+    for Finding { check, verdict, node, saw, .. } in findings.iter().cloned() {
+        report_without_run(Event::Check { check, node, ok: verdict <= Verdict::Warned, text: saw }, sink);
+    }
+}
+
+/// Reports that a run has ended before it began, for those who read events only.
+pub(crate) fn report_refusal(failure: &Failure, sink: &mut dyn EventSink) {
+    report_end(failure.code, &failure.message, sink);
+}
+
+/// Reports the end of a command without a run, for those who read events only.
+pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
+    let (outcome, exit_code, seconds) = (Outcome::without_run(code), code.number(), Seconds::default());
+    report_without_run(
+        Event::RunFinished { outcome, exit_code, text: text.to_owned(), left: Vec::new(), seconds },
+        sink,
+    );
+}
+
+/// Listens to nothing.
+pub(crate) struct NoSink;
+
+impl EventSink for NoSink {
+    fn event(&mut self, _: &Stamped) {}
+}
+
+impl Listener for NoSink {}

@@ -1,0 +1,203 @@
+//! Asks each node once a second how it does, over one session that stays open for as long as the run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+
+use super::recorder::Recorder;
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::report::track::Reading;
+
+const EVERY: Duration = Duration::from_secs(1);
+/// How long a node that did not answer is left alone.
+const LATER: Duration = Duration::from_secs(5);
+/// How long the end of a run waits for the sessions to be closed politely.
+const FAREWELL: Duration = Duration::from_millis(500);
+
+/// What each node is asked. `SESSION_STATUS` has the same values of Galera, and the server sums up no other session for it.
+pub const COUNTERS: &str = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN \
+    ('WSREP_REPLICATED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_FLOW_CONTROL_PAUSED_NS')";
+
+/// The sessions, so that a drain does not take them for clients.
+#[derive(Debug, Default)]
+struct Sessions {
+    threads: BTreeMap<String, u64>,
+    /// No new session is made with these nodes.
+    closed: BTreeSet<String>,
+}
+
+/// The tasks that ask.
+#[derive(Debug)]
+pub(crate) struct Sampler {
+    sessions: Arc<Mutex<Sessions>>,
+    stop: watch::Sender<bool>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Sampler {
+    /// Begins to ask every node.
+    pub(crate) fn start(connector: &Connector, recorder: &Recorder) -> Self {
+        let (stop, stopped) = watch::channel(false);
+        let sessions = Arc::default();
+        let mut tasks: Vec<JoinHandle<()>> = connector
+            .nodes()
+            .iter()
+            .map(|node| {
+                let (connector, node, recorder) = (connector.clone(), node.clone(), recorder.clone());
+                tokio::spawn(ask(connector, node, recorder, Arc::clone(&sessions), stopped.clone()))
+            })
+            .collect();
+        tasks.push(tokio::spawn(count(recorder.clone(), stopped)));
+        Self { sessions, stop, tasks }
+    }
+
+    /// The thread of the session with a node that is about to be drained. There will be no other one until the node is
+    /// let in again.
+    pub(crate) fn keep_out(&self, node: &str) -> Option<u64> {
+        let mut sessions = lock(&self.sessions);
+        sessions.closed.insert(node.to_owned());
+        sessions.threads.get(node).copied()
+    }
+
+    /// The node is back in service.
+    pub(crate) fn let_in(&self, node: &str) {
+        lock(&self.sessions).closed.remove(node);
+    }
+
+    /// Ends the sessions.
+    pub(crate) async fn stop(mut self) {
+        let _ = self.stop.send(true);
+        let deadline = Instant::now() + FAREWELL;
+        for task in &mut self.tasks {
+            let _ = tokio::time::timeout_at(deadline, task).await;
+        }
+    }
+}
+
+impl Drop for Sampler {
+    fn drop(&mut self) {
+        self.tasks.iter().for_each(JoinHandle::abort);
+    }
+}
+
+fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
+    sessions.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Ends a second of the record after the other until it is stopped.
+async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
+    let mut seconds = interval(EVERY);
+    seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        tokio::select! {
+            _ = stopped.changed() => return,
+            _ = seconds.tick() => recorder.second(),
+        }
+    }
+}
+
+/// Asks one node until it is stopped.
+async fn ask(
+    connector: Connector,
+    node: Node,
+    recorder: Recorder,
+    sessions: Arc<Mutex<Sessions>>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    loop {
+        let may = !lock(&sessions).closed.contains(&node.name);
+        let session = if may { connector.observer(&node).await.ok() } else { None };
+        if let Some(mut session) = session {
+            // A drain may have begun meanwhile, which knows nothing of this session.
+            let known = {
+                let mut sessions = lock(&sessions);
+                let may = !sessions.closed.contains(&node.name);
+                if may {
+                    sessions.threads.insert(node.name.clone(), u64::from(session.thread_id()));
+                }
+                may
+            };
+            if known {
+                let _ = watch_node(&mut session, &node.name, &recorder, &mut stopped).await;
+            }
+            if session.is_usable() {
+                session.close().await;
+            }
+            lock(&sessions).threads.remove(&node.name);
+        }
+        if *stopped.borrow() || timeout(LATER, stopped.wait_for(|stop| *stop)).await.is_ok() {
+            return;
+        }
+    }
+}
+
+/// What a node counts.
+struct Counters {
+    at: Instant,
+    writes: u64,
+    queue: u64,
+    paused: u64,
+}
+
+async fn watch_node(
+    session: &mut Session,
+    node: &str,
+    recorder: &Recorder,
+    stopped: &mut watch::Receiver<bool>,
+) -> Result<(), ClusterError> {
+    let mut last = counters(session).await?;
+    while !*stopped.borrow() {
+        tokio::select! {
+            _ = stopped.changed() => return Ok(()),
+            () = sleep(EVERY.saturating_sub(last.at.elapsed())) => {}
+        }
+        let next = counters(session).await?;
+        let seconds = (next.at - last.at).as_secs_f64().max(0.001);
+        // A counter that was reset has counted nothing.
+        let paused = next.paused.saturating_sub(last.paused) as f64 / 1e9;
+        recorder.reading(
+            node,
+            Reading {
+                writes: next.writes.saturating_sub(last.writes) as f64 / seconds,
+                queue: next.queue,
+                paused: (paused / seconds * 1e3).round().min(1e3) as u64,
+            },
+        );
+        last = next;
+    }
+    Ok(())
+}
+
+async fn counters(session: &mut Session) -> Result<Counters, ClusterError> {
+    let rows = session.query(COUNTERS).await?;
+    let mut counters = Counters { at: Instant::now(), writes: 0, queue: 0, paused: 0 };
+    for row in rows.iter() {
+        let (name, value): (String, String) = (row.get(0)?, row.get(1)?);
+        let value = value.parse::<f64>().unwrap_or(0.0) as u64;
+        match name.to_ascii_uppercase().as_str() {
+            "WSREP_REPLICATED" => counters.writes = value,
+            "WSREP_LOCAL_RECV_QUEUE" => counters.queue = value,
+            _ => counters.paused = value,
+        }
+    }
+    Ok(counters)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    /// Each run would take up to a second longer.
+    #[tokio::test]
+    async fn the_end_waits_for_no_full_second() {
+        let (stop, stopped) = watch::channel(false);
+        stop.send(true).unwrap();
+        assert!(count(Recorder::default(), stopped).now_or_never().is_some());
+    }
+}

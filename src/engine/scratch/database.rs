@@ -1,0 +1,447 @@
+//! Scratch databases with empty copies of tables, on one node, outside replication and its binary log: what runs in them
+//! runs nowhere else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::session::{LIMIT, has_safe_engines, unreplicated};
+use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
+use crate::ddl::model::Settings;
+use crate::plan::facts::TableName;
+use crate::server_error;
+use crate::sql::{Dialect, Token, replaced, tokens};
+use crate::verify::SCRATCH_PREFIX;
+
+/// Drops what a twin has left whose process was killed. Names end in the number of the session that made them.
+pub(crate) async fn clean(connector: &Connector) {
+    if connector.is_read_only() {
+        return;
+    }
+    let left = connector.on_every_node(async |node| {
+        let mut session = connector.observer(node).await?;
+        // Without PROCESS an account sees its own sessions only, and would take those of others for dead.
+        let sql = format!(
+            "SELECT schema_name, SUBSTRING_INDEX(SUBSTRING(schema_name, {}), '_', 1) AS thread FROM \
+             information_schema.schemata WHERE schema_name REGEXP '^{}[0-9]+_[0-9]+$' HAVING thread NOT IN (SELECT id FROM \
+             information_schema.processlist) AND EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE \
+             privilege_type = 'PROCESS')",
+            SCRATCH_PREFIX.len() + 1,
+            SCRATCH_PREFIX
+        );
+        let names = session.query(&sql).await?.iter().map(|row| row.get::<String>(0)).collect::<Result<Vec<_>, _>>()?;
+        session.close().await;
+        if !names.is_empty() {
+            let mut session = unreplicated(connector, node).await?;
+            for name in names {
+                session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name))).await?;
+            }
+            session.close().await;
+        }
+        Ok::<_, ClusterError>(())
+    });
+    for error in left.await.into_iter().filter_map(Result::err).filter(|error| !error.is_connect()) {
+        tracing::info!("The scratch databases of an earlier plan could not be searched. {error}");
+    }
+}
+
+/// Copying a table of more partitions would take longer than it is worth: each is a file.
+const PARTITIONS: usize = 64;
+
+/// How like a scratch table is to the one that it stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Likeness {
+    /// Both are defined alike, or absent.
+    Same,
+    /// The server prints the copy in other words, such as those of a newer version.
+    Reworded,
+    /// There is none, or only something of that name.
+    None,
+}
+
+/// Scratch databases in the place of real ones.
+pub(crate) struct Twin {
+    /// The scratch name of each database of the server, needed or not: no text may reach a real one.
+    names: BTreeMap<String, String>,
+    /// The databases by the numbers that end their scratch names.
+    numbered: Vec<String>,
+    /// What scratch names begin with, up to their numbers.
+    prefix: String,
+    /// The databases that were asked for.
+    wanted: BTreeSet<String>,
+    /// How the servers print and compare names.
+    settings: Settings,
+}
+
+impl Twin {
+    pub(crate) async fn new(session: &mut Session, settings: &Settings) -> Result<Self, ClusterError> {
+        let mut twin = Self {
+            names: BTreeMap::new(),
+            numbered: Vec::new(),
+            prefix: format!("{SCRATCH_PREFIX}{}_", session.thread_id()),
+            wanted: BTreeSet::new(),
+            settings: settings.clone(),
+        };
+        // These two only describe the server; the query skips them.
+        let sql = "SELECT schema_name FROM information_schema.schemata WHERE LOWER(schema_name) NOT IN \
+                   ('information_schema', 'performance_schema')";
+        for row in session.query(sql).await?.iter() {
+            twin.name(&row.get::<String>(0)?);
+        }
+        Ok(twin)
+    }
+
+    /// The name as the server keeps it.
+    pub(crate) fn fold(&self, name: &str) -> String {
+        self.settings.fold(name).into_owned()
+    }
+
+    /// The scratch name of a database. It gets one if it has none.
+    fn name(&mut self, database: &str) -> String {
+        let database = self.fold(database);
+        if let Some(scratch) = self.names.get(&database) {
+            return scratch.clone();
+        }
+        let scratch = format!("{}{}", self.prefix, self.numbered.len());
+        self.numbered.push(database.clone());
+        self.names.insert(database, scratch.clone());
+        scratch
+    }
+
+    /// The scratch database of a database that was asked for.
+    pub(crate) fn of(&self, database: &str) -> Option<&String> {
+        let database = self.fold(database);
+        self.names.get(&database).filter(|_| self.wanted.contains(&database))
+    }
+
+    /// The databases that were asked for, and their scratch databases.
+    pub(crate) fn databases(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.names.iter().filter(|(database, _)| self.wanted.contains(*database))
+    }
+
+    /// Makes the scratch database of a database, if it has none yet. One that is not there, and that
+    /// the migration does not make, has only a name, so that the server misses it here, too.
+    pub(crate) async fn add(
+        &mut self,
+        session: &mut Session,
+        database: &str,
+        may_be_made: bool,
+    ) -> Result<(), ClusterError> {
+        if !self.wanted.insert(self.fold(database)) {
+            return Ok(());
+        }
+        let scratch = self.name(database);
+        let sql = "SELECT default_character_set_name, default_collation_name FROM information_schema.schemata WHERE schema_name = ?";
+        let defaults = match session.query_with(sql, (database,)).await?.first() {
+            Some(row) => Some(format!(" CHARACTER SET {} COLLATE {}", row.get::<String>(0)?, row.get::<String>(1)?)),
+            None => may_be_made.then(String::new),
+        };
+        if let Some(defaults) = defaults {
+            session.query(&format!("CREATE OR REPLACE DATABASE {}{defaults}", quote_name(&scratch))).await?;
+        }
+        Ok(())
+    }
+
+    /// Drops what was made. A session that was interrupted may still run a statement: another one drops it then, once it is gone.
+    pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
+        if session.is_usable() {
+            for (_, scratch) in self.databases() {
+                session
+                    .query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch)))
+                    .await?;
+            }
+            session.close().await;
+        }
+        Ok(())
+    }
+
+    /// Copies what the name stands for into the scratch database, without rows.
+    pub(crate) async fn copy_one(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
+        // SHOW CREATE prints names in backquotes, and what refers to each other comes in any order.
+        let plain = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
+                     SET SESSION sql_mode = '', foreign_key_checks = 0";
+        let back = "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
+        session.query_all(plain).await?;
+        let copied = self.copied(session, name).await?;
+        session.query(back).await?;
+        Ok(copied)
+    }
+
+    async fn copied(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
+        /// The last one is ER_BAD_DB_ERROR.
+        const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
+        let Some(scratch) = self.of(&name.database) else { return Ok(Likeness::None) };
+        let shown = match shown(session, &name.database, &name.table).await {
+            Ok(shown) => shown,
+            Err(ClusterError::Server { code, .. }) if ABSENT.contains(&code) => return Ok(Likeness::Same),
+            Err(ClusterError::Server { .. }) => return Ok(Likeness::None),
+            Err(error) => return Err(error),
+        };
+        // A copy must not write files in places of the real table's, nor reach other servers.
+        let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
+        let elsewhere = ["DATA DIRECTORY", "INDEX DIRECTORY", "CONNECTION="].iter().any(|word| shown.contains(word));
+        if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > PARTITIONS {
+            return Ok(Likeness::None);
+        }
+        session.query(&format!("USE {}", quote_name(scratch))).await?;
+        // The tables of a MERGE table are not here; without any it is as good. They are the last of its options.
+        let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
+        let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
+        let made = match self.run(session, &create, true).await {
+            // It is here already.
+            Err(ClusterError::Server { code: server_error::TABLE_EXISTS_ERROR, .. }) => Ok(()),
+            made => made,
+        };
+        match made {
+            Ok(()) => match self.shown(session, name).await {
+                Ok(copy) if copy == shown => Ok(Likeness::Same),
+                Ok(_) => Ok(Likeness::Reworded),
+                // A MERGE table over others that are not here.
+                Err(ClusterError::Server { .. }) => Ok(Likeness::None),
+                Err(error) => Err(error),
+            },
+            Err(ClusterError::Server { .. }) => {
+                if !shown.starts_with("CREATE TABLE") {
+                    // That there is a view of that name is what still can be known.
+                    let view = format!("CREATE VIEW {} AS SELECT 1", quote_name(&name.table));
+                    server_only(session.query(&view).await)?;
+                }
+                Ok(Likeness::None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes the copy of a table again, so that its foreign keys make these keys, as they did in the real one. Says whether
+    /// that has worked; else the copy keeps keys that the real table would lose.
+    pub(crate) async fn make_implicit(
+        &self,
+        session: &mut Session,
+        name: &TableName,
+        keys: &[String],
+    ) -> Result<bool, ClusterError> {
+        let Some(scratch) = self.of(&name.database) else { return Ok(false) };
+        let Ok(plain) = self.shown(session, name).await else { return Ok(false) };
+        let Some(create) = by_foreign_keys(&plain, keys) else { return Ok(false) };
+        let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
+        session.query(&format!("USE {}", quote_name(scratch))).await?;
+        for create in [&create, &plain] {
+            let replace = self.renamed(create, dialect).replacen("CREATE", "CREATE OR REPLACE", 1);
+            server_only(
+                session.query(&format!("SET STATEMENT sql_mode = '', foreign_key_checks = 0 FOR {replace}")).await,
+            )?;
+            if self.shown(session, name).await.is_ok_and(|copy| copy == plain) {
+                return Ok(*create != plain);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Copies a trigger, which never runs here: its name is taken, and it goes with its table.
+    pub(crate) async fn copy_trigger(
+        &self,
+        session: &mut Session,
+        database: &str,
+        trigger: &str,
+    ) -> Result<(), ClusterError> {
+        let Some(scratch) = self.of(database) else { return Ok(()) };
+        let show = format!("SHOW CREATE TRIGGER {}.{}", quote_name(database), quote_name(trigger));
+        let rows = match session.query(&show).await {
+            Err(ClusterError::Server { .. }) => return Ok(()),
+            rows => rows?,
+        };
+        let Some(row) = rows.first() else { return Ok(()) };
+        let (mode, create): (String, Option<String>) = (row.get(1)?, row.get(2)?);
+        let create = self.renamed(&create.unwrap_or_default(), self.settings.dialect.with_sql_mode(&mode));
+        let mode = format!(
+            "USE {}; SET @galera_schema_mode = @@sql_mode; SET SESSION sql_mode = {}",
+            quote_name(scratch),
+            quote_text(&mode)
+        );
+        session.query_all(&mode).await?;
+        server_only(session.query(&create).await)?;
+        session.query("SET SESSION sql_mode = @galera_schema_mode").await?;
+        Ok(())
+    }
+
+    /// What SHOW CREATE TABLE prints of a scratch table, in the names of the real databases.
+    pub(crate) async fn shown(&self, session: &mut Session, name: &TableName) -> Result<String, ClusterError> {
+        let scratch = self.of(&name.database).map_or(name.database.as_str(), String::as_str);
+        Ok(self.real(&shown(session, scratch, &name.table).await?))
+    }
+
+    /// The text with the real databases in the place of the scratch ones.
+    pub(crate) fn real(&self, text: &str) -> String {
+        let mut parts = text.split(&self.prefix);
+        let mut real = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (number, rest) = part.split_at(part.find(|c: char| !c.is_ascii_digit()).unwrap_or(part.len()));
+            match number.parse().ok().and_then(|number: usize| self.numbered.get(number)) {
+                Some(database) if real.ends_with('`') => real.push_str(&database.replace('`', "``")),
+                Some(database) => real.push_str(database),
+                None => real.extend([&self.prefix, number]),
+            }
+            real.push_str(rest);
+        }
+        real
+    }
+
+    /// Copies a trigger with its table, which DROP TRIGGER does not name. Says whether the server can judge by the copy: not where
+    /// the table cannot be copied.
+    pub(crate) async fn copy_with_table(
+        &self,
+        session: &mut Session,
+        database: &str,
+        trigger: &str,
+    ) -> Result<bool, ClusterError> {
+        let sql =
+            "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND trigger_name = ?";
+        let table: Option<String> = session.query_with(sql, (database, trigger)).await?.scalar()?;
+        let Some(table) = table else { return Ok(true) };
+        let likeness = self.copy_one(session, &TableName::new(database, &table)).await?;
+        self.copy_trigger(session, database, trigger).await?;
+        Ok(likeness != Likeness::None)
+    }
+
+    /// Runs a statement. What it needs but was not listed, such as the sequence of a default, is copied when the server asks
+    /// for it. `copying` while the session reads definitions, which the server itself has written.
+    pub(crate) async fn run(&self, session: &mut Session, sql: &str, copying: bool) -> Result<(), ClusterError> {
+        let mut asked = BTreeSet::new();
+        loop {
+            let answer = match copying {
+                true => session.execute(sql, Some(LIMIT)).await.map(|_| ()),
+                false => session.one(sql, LIMIT).await.map(|_| ()),
+            };
+            let Err(error) = answer else { return Ok(()) };
+            let ClusterError::Server { code: server_error::NO_SUCH_TABLE, message, .. } = &error else {
+                return Err(error);
+            };
+            let Some(name) = self.missing(message).filter(|name| asked.insert(name.clone())) else { return Err(error) };
+            let rows = session.query("SELECT DATABASE()").await?;
+            let current = rows.iter().next().map(|row| row.get::<Option<String>>(0)).transpose()?.flatten();
+            match copying {
+                true => Box::pin(self.copied(session, &name)).await?,
+                false => Box::pin(self.copy_one(session, &name)).await?,
+            };
+            if let Some(database) = current {
+                session.query(&format!("USE {}", quote_name(&database))).await?;
+            }
+        }
+    }
+
+    /// The real name of what is not there: `Table 'scratch.s' doesn't exist`.
+    fn missing(&self, message: &str) -> Option<TableName> {
+        let (scratch, table) = message.split('\'').nth(1)?.split_once('.')?;
+        let database = self.real(scratch);
+        (database != scratch).then(|| TableName::new(&database, table))
+    }
+
+    /// The databases of the server whose names a text has before a dot, and those of them that it also has elsewhere: there a
+    /// table or an alias may be meant.
+    pub(crate) fn named(&self, sql: &str, dialect: Dialect) -> (BTreeSet<String>, BTreeSet<String>) {
+        let tokens = tokens(sql, dialect);
+        let (mut before, mut elsewhere) = (BTreeSet::new(), BTreeSet::new());
+        for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
+            let name = self.fold(&token.unquoted(sql, dialect));
+            if self.names.contains_key(&name) {
+                if is_qualifier(&tokens, at) {
+                    before.insert(name)
+                } else {
+                    elsewhere.insert(name)
+                };
+            }
+        }
+        let both = before.intersection(&elsewhere).cloned().collect();
+        (before, both)
+    }
+
+    /// The text with the scratch databases in the place of the real ones.
+    pub(crate) fn renamed(&self, sql: &str, dialect: Dialect) -> String {
+        let tokens = tokens(sql, dialect);
+        replaced(sql, &tokens, |at, token| {
+            if !is_qualifier(&tokens, at) {
+                return None;
+            }
+            let scratch = self.names.get(&self.fold(&token.unquoted(sql, dialect)))?;
+            Some((1, quote_name(scratch)))
+        })
+    }
+}
+
+/// Whether a name stands before a dot, and none before it.
+fn is_qualifier(tokens: &[Token], at: usize) -> bool {
+    let is_dot = |at: Option<usize>| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(b'.'));
+    tokens[at].is_name() && is_dot(Some(at + 1)) && !is_dot(at.checked_sub(1))
+}
+
+/// How many partitions and subpartitions SHOW CREATE TABLE names, or counts.
+fn partitions(shown: &str) -> usize {
+    let counted = shown.split("PARTITIONS ").skip(1).filter_map(|rest| {
+        rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|digits| digits.parse::<usize>().ok())
+    });
+    let named = shown.matches("PARTITION `").count();
+    named.max(1) * counted.max().unwrap_or(1)
+}
+
+async fn shown(session: &mut Session, database: &str, table: &str) -> Result<String, ClusterError> {
+    // The mode decides on the quotes and on what is printed at all, the zone on the defaults of a TIMESTAMP.
+    let show = format!(
+        "SET STATEMENT sql_mode = '', sql_quote_show_create = 1, time_zone = DEFAULT FOR SHOW CREATE TABLE {}.{}",
+        quote_name(database),
+        quote_name(table)
+    );
+    let rows = session.query(&show).await?;
+    Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
+}
+
+/// Passes over what the server answers.
+pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<(), ClusterError> {
+    match answer {
+        Ok(_) | Err(ClusterError::Server { .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// What SHOW CREATE TABLE prints, so that the foreign keys make these keys again; `None` where one has no foreign key left.
+/// The server prints one element a line.
+fn by_foreign_keys(shown: &str, keys: &[String]) -> Option<String> {
+    let end = shown.rfind("\n) ENGINE=")?;
+    let mut lines: Vec<String> = shown[..end].lines().map(|line| line.trim_end_matches(',').to_owned()).collect();
+    for key in keys.iter().map(|key| quote_name(key)) {
+        let head = format!("  KEY {key} ");
+        let at = lines.iter().position(|line| line.starts_with(&head))?;
+        let clause = format!(" FOREIGN KEY {} REFERENCES ", &lines[at][head.len()..]);
+        let of = lines.iter().rposition(|line| line.starts_with("  CONSTRAINT ") && line.contains(&clause))?;
+        let foreign = lines.remove(of);
+        // The key has the name of its constraint, unless the server has named both.
+        let unnamed = foreign.find(&clause).filter(|_| !foreign.starts_with(&format!("  CONSTRAINT {key} ")));
+        *lines.get_mut(at)? = foreign[unnamed.unwrap_or(0)..].to_owned();
+    }
+    let (head, elements) = lines.split_first()?;
+    Some(format!("{head}\n{}{}", elements.join(",\n"), &shown[end..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_are_named_or_counted() {
+        for (tail, expected) in [
+            ("", 1),
+            (" PARTITION BY HASH (`id`)\nPARTITIONS 8000", 8000),
+            (
+                " PARTITION BY RANGE (`id`)\n(PARTITION `a` VALUES LESS THAN (9),\n PARTITION `b` VALUES LESS THAN (99))",
+                2,
+            ),
+            (
+                " PARTITION BY RANGE (`id`)\nSUBPARTITION BY HASH (`id`)\nSUBPARTITIONS 4\n(PARTITION `a` ..,\n PARTITION `b` ..)",
+                8,
+            ),
+        ] {
+            assert_eq!(
+                partitions(&format!("CREATE TABLE `t` (\n  `id` int\n) ENGINE=InnoDB{tail}")),
+                expected,
+                "{tail}"
+            );
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The server that answers a program's questions while it is followed, and what it cannot know yet.
+//!
+//! Questions are asked in transactions that can only read. Schema changes are played in scratch databases, so that `information_schema`
+//! shows them to the questions after them. Row changes are not played: whatever rests on them is unknown until the run.
+
+use std::collections::BTreeSet;
+
+use super::NotFollowed;
+use super::frame::Frame;
+use crate::cluster::{ClusterError, Rows, Session, quote_name};
+use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
+use crate::dml::SessionUse;
+use crate::engine::scratch::database::Twin;
+use crate::engine::scratch::session::{LIMIT, beyond_reading_here, still_on_trial};
+use crate::plan::facts::TableName;
+use crate::sql::{Token, quote_text, replaced, tokens};
+
+/// How far a value can be known before the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Certainty {
+    /// The run finds the same, unless clients change it.
+    Known,
+    /// It comes from the clock or from chance, so any answer is as good as another.
+    Volatile,
+    /// It depends on what the migration does to rows before.
+    Unknown,
+}
+
+pub(super) struct Scratch {
+    pub(super) session: Session,
+    pub(super) twin: Twin,
+    /// The tables that stand in the scratch databases, as the migration leaves them so far.
+    copied: BTreeSet<TableName>,
+    /// The migration has changed rows before. Triggers and cascades may have carried that to any table.
+    pub(super) changes_rows: bool,
+    /// Tables and columns whose names stand for other values by now, in lower case.
+    outdated: BTreeSet<String>,
+}
+
+impl Scratch {
+    pub(super) fn new(session: Session, twin: Twin) -> Self {
+        Self { session, twin, copied: BTreeSet::new(), changes_rows: false, outdated: BTreeSet::new() }
+    }
+
+    /// How far the answer to a text is known, apart from the variables that it reads.
+    pub(super) fn certainty(&self, sql: &str, uses: &SessionUse, frame: &Frame) -> Certainty {
+        let tokens = tokens(sql, frame.dialect);
+        let name = |token: &Token| token.unquoted(sql, frame.dialect).to_lowercase();
+        let is_of_user =
+            |next: &Token| next.is_name() && !["dual", "information_schema", "mysql"].contains(&&*name(next));
+        let reads_rows = tokens.windows(2).any(|two| two[0].is_any(sql, &["FROM", "JOIN"]) && is_of_user(&two[1]));
+        let is_outdated = || tokens.iter().any(|token| token.is_name() && self.outdated.contains(&name(token)));
+        match () {
+            () if uses.looks_back || reads_rows && (self.changes_rows || is_outdated()) => Certainty::Unknown,
+            () if uses.is_volatile => Certainty::Volatile,
+            () => Certainty::Known,
+        }
+    }
+
+    /// Notes the tables and columns to which a schema change gives other values. Those that it adds are not there to be read.
+    pub(super) fn outdate(&mut self, tree: &Statement) {
+        let mut is_whole = match &tree.body {
+            Body::CreateTable(create) => create.or_replace,
+            Body::AlterTable(alter) => alter.ignore,
+            _ => !matches!(tree.kind, Kind::CreateIndex | Kind::DropIndex | Kind::CreateTrigger | Kind::DropTrigger),
+        };
+        for operation in tree.operations() {
+            let columns = match operation {
+                Operation::DropColumn { name, .. } => vec![name],
+                Operation::ModifyColumn { column, .. } => vec![&column.name],
+                Operation::ChangeColumn { old, column, .. } => vec![old, &column.name],
+                Operation::RenameColumn { from, to, .. } => vec![from, to],
+                Operation::RenameTable(_)
+                | Operation::Partition(_)
+                | Operation::ConvertCharset { .. }
+                | Operation::Opaque => {
+                    is_whole = true;
+                    Vec::new()
+                }
+                _ => Vec::new(),
+            };
+            self.outdated.extend(columns.into_iter().map(|column| column.value.to_lowercase()));
+        }
+        self.outdated.extend(tree.touched().iter().filter(|_| is_whole).map(|table| table.name.value.to_lowercase()));
+    }
+
+    /// Runs a statement that only reads and sets variables, with the variables of its program.
+    pub(super) async fn ask(&mut self, sql: &str, frame: &Frame) -> Result<Rows, NotFollowed> {
+        let sql = self.as_changed(sql, &tokens(sql, frame.dialect)).await?;
+        let home = frame.database.as_ref().map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
+        self.session.query_all(&format!("{home}START TRANSACTION READ ONLY")).await?;
+        let answer = match beyond_reading_here(&mut self.session, &sql, frame.dialect, frame.database.as_deref()).await
+        {
+            Ok(None) => self.session.one(&frame.alone(&sql, true), 2 * LIMIT).await.map_err(NotFollowed::from),
+            Ok(Some(does)) => {
+                Err(NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}.")))
+            }
+            Err(error) => Err(error.into()),
+        };
+        if self.session.is_usable() {
+            self.session.query("ROLLBACK").await?;
+            // What is made here must never reach the other nodes.
+            still_on_trial(&mut self.session).await?;
+        }
+        answer
+    }
+
+    /// The question with views in the place of `information_schema` that show the tables as the migration leaves them.
+    async fn as_changed(&mut self, sql: &str, tokens: &[Token]) -> Result<String, NotFollowed> {
+        let views = |at: usize, token: &Token| {
+            let dot = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'.'));
+            let view =
+                tokens.get(at + 2).filter(|_| dot && unquoted(token, sql).eq_ignore_ascii_case("information_schema"));
+            view.map(|view| unquoted(view, sql).to_uppercase())
+        };
+        let Some(scratch) =
+            self.twin.databases().next().filter(|_| !self.copied.is_empty()).map(|(_, scratch)| scratch.clone())
+        else {
+            return Ok(sql.to_owned());
+        };
+        let named: BTreeSet<String> = tokens.iter().enumerate().filter_map(|(at, token)| views(at, token)).collect();
+        let mut made = BTreeSet::new();
+        for view in named {
+            if self.view(&scratch, &view).await? {
+                made.insert(view);
+            }
+        }
+        Ok(replaced(sql, tokens, |at, token| {
+            let view = views(at, token).filter(|view| made.contains(view))?;
+            Some((3, format!("{}.{}", quote_name(&scratch), quote_name(&view))))
+        }))
+    }
+
+    /// Makes the view that stands for one of `information_schema`; not where it does not speak of tables.
+    async fn view(&mut self, scratch: &str, name: &str) -> Result<bool, NotFollowed> {
+        let sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = 'information_schema' AND \
+                   table_name = ? ORDER BY ordinal_position";
+        let rows = self.session.query_with(sql, (name,)).await?;
+        let columns: Vec<String> = rows.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
+        let has = |wanted: &&&str| columns.iter().any(|column| column == **wanted);
+        let Some(home) = ["TABLE_SCHEMA", "CONSTRAINT_SCHEMA"].iter().find(has) else { return Ok(false) };
+        if !has(&&"TABLE_NAME") {
+            return Ok(false);
+        }
+        let real = |column: &String| {
+            let cases = self.twin.databases().fold(String::new(), |cases, (real, scratch)| {
+                format!("{cases} WHEN {} THEN {}", quote_text(scratch), quote_text(real))
+            });
+            match column.ends_with("_SCHEMA") {
+                true => format!("CASE `{column}`{cases} ELSE `{column}` END AS `{column}`"),
+                false => format!("`{column}`"),
+            }
+        };
+        let columns: Vec<String> = columns.iter().map(real).collect();
+        let gone: Vec<String> = self
+            .copied
+            .iter()
+            .map(|table| format!("({}, {})", quote_text(&table.database), quote_text(&table.table)))
+            .collect();
+        let create = format!(
+            "CREATE OR REPLACE ALGORITHM = TEMPTABLE VIEW {}.{} AS SELECT {} FROM information_schema.{} WHERE (`{home}`, \
+             `TABLE_NAME`) NOT IN ({})",
+            quote_name(scratch),
+            quote_name(name),
+            columns.join(", "),
+            quote_name(name),
+            gone.join(", ")
+        );
+        self.session.query(&create).await?;
+        Ok(true)
+    }
+
+    /// Plays a schema change on copies of its tables. Says whether it counts: not when the server refuses it and the program
+    /// passes over errors.
+    pub(super) async fn played(&mut self, sql: &str, names: &[ObjectName], frame: &Frame) -> Result<bool, NotFollowed> {
+        let home = frame.database.as_deref();
+        for name in names {
+            let Some(database) = name.database_or(home) else { return Ok(true) };
+            self.twin.add(&mut self.session, database, true).await?;
+            let table = TableName::new(database, &name.name.value);
+            if !self.copied.contains(&table) {
+                self.twin.copy_one(&mut self.session, &table).await?;
+                self.copied.insert(table);
+            }
+        }
+        // A question before has left the session in a real one.
+        let home = home.unwrap_or_default();
+        self.twin.add(&mut self.session, home, true).await?;
+        let scratch = self.twin.of(home).cloned().unwrap_or_default();
+        self.session.query(&format!("USE {}", quote_name(&scratch))).await?;
+        let sql = self.twin.renamed(sql, frame.dialect);
+        match self.session.one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), LIMIT).await {
+            Err(ClusterError::Server { .. }) if frame.passes_errors => Ok(false),
+            // The plan says so in its place.
+            Ok(_) | Err(ClusterError::Server { .. }) => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+fn unquoted<'a>(token: &Token, sql: &'a str) -> &'a str {
+    token.text(sql).trim_matches('`')
+}

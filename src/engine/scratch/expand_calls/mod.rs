@@ -1,0 +1,687 @@
+//! What a migration runs that its text does not say: procedures that it calls, blocks with conditions, and texts that it prepares.
+//!
+//! What holds no DDL is left to the server. The rest is gone through step by step, as a server would, to find its schema changes. Every
+//! other step goes into the plan too: the run sets each variable again in its place, and stops where a condition or a prepared text comes
+//! out otherwise than it did here. What cannot be known before the run is refused.
+
+mod evaluator;
+mod frame;
+
+use std::collections::{BTreeMap, HashMap};
+use std::pin::Pin;
+
+use evaluator::{Certainty, Scratch};
+use frame::{Frame, Local, written};
+
+use super::database::Twin;
+use super::rehearsal::is_played;
+use super::session::{on_trial, reads_alike};
+use crate::cluster::{ClusterError, Connector, Node, quote_name};
+use crate::ddl::ast::{Body, Class, Kind, Scope, Statement};
+use crate::ddl::model::Settings;
+use crate::dml::{Name, Routine, SessionUse, called, with_quoted_target};
+use crate::failure::sentence;
+use crate::migration::{Direction, Migration, Run, Runs, Text};
+use crate::plan::{ONE_TRANSACTION, Part, beyond_reading, part, routine};
+use crate::sql::{self, Block, Dialect, ProgramStatement, Source, Step, Token, program, quote_text, text_of, tokens};
+
+/// The variable into which a condition or a text is evaluated.
+const ANSWER: &str = "@galera_schema_answer";
+/// What a run says that stops at a condition. SIGNAL takes 128 characters on old servers.
+const OTHER_ANSWER: &str =
+    "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
+
+const NOT_PREPARED: &str = "Its text was not prepared in this migration.";
+
+/// Calls within calls.
+const DEEPEST: usize = 16;
+/// Steps of one migration.
+const MOST_STEPS: usize = 10_000;
+
+/// Finds out what the calls, blocks and prepared texts of a migration run, and notes it in the texts. A migration without
+/// any costs nothing.
+///
+/// # Errors
+/// When the node does not answer, or the account may not make scratch databases. Only these were touched.
+pub(crate) async fn follow(
+    connector: &Connector,
+    node: &Node,
+    texts: &mut [Text],
+    way: Direction,
+    database: Option<&str>,
+    settings: &Settings,
+) -> Result<(), ClusterError> {
+    let dialect = settings.dialect;
+    let mut statements = Vec::new();
+    let mut current = database.map(ToOwned::to_owned);
+    for (number, text) in texts.iter().enumerate() {
+        let source = Source::new(&text.bytes);
+        // What cannot be read is reported when the statements are drafted.
+        let _ = Migration::read(&text.name, source.text(), dialect).each(way, &source, |statement| {
+            if let Some(database) = &statement.database {
+                current = Some(database.to_string());
+            }
+            statements.push(SourceStatement {
+                text: number,
+                offset: statement.offset,
+                kind: crate::ddl::parse(statement.text, statement.dialect).kind,
+                sql: statement.text.to_owned(),
+                database: current.clone(),
+                dialect: statement.dialect,
+            });
+            Ok(())
+        });
+    }
+    if !statements.iter().any(SourceStatement::hides) {
+        return Ok(());
+    }
+    let mut session = on_trial(connector, node).await?;
+    let twin = Twin::new(&mut session, settings).await?;
+    let mut follower = Follower {
+        scratch: Scratch::new(session, twin),
+        holders: 0,
+        taken: 0,
+        uncertain: HashMap::new(),
+        prepared: HashMap::new(),
+        procedures: BTreeMap::new(),
+        modes: HashMap::new(),
+        runs: Vec::new(),
+        steps: Vec::new(),
+    };
+    let mut ended = Ok(());
+    for found in &statements {
+        let mut frame = Frame::new(found.database.clone(), found.dialect);
+        let followed = match found.hides() {
+            true => follower.reads_alike(found.dialect).await,
+            false => Ok(()),
+        };
+        let followed = match followed {
+            Ok(()) => follower.simple(&found.sql, &mut frame, 0).await,
+            other => other,
+        };
+        let runs = follower.take(&frame);
+        let runs = match followed {
+            Ok(()) => Runs::Statements(runs),
+            Err(NotFollowed::Unclear(why)) => Runs::Unclear(why),
+            Err(NotFollowed::Lost(error)) => {
+                ended = Err(error);
+                break;
+            }
+        };
+        if found.hides() {
+            texts[found.text].runs.insert(found.offset, runs);
+        }
+    }
+    let Scratch { session, twin, .. } = follower.scratch;
+    twin.end(session).await?;
+    ended
+}
+
+/// A statement of the migration.
+struct SourceStatement {
+    text: usize,
+    offset: usize,
+    kind: Kind,
+    sql: String,
+    database: Option<String>,
+    dialect: Dialect,
+}
+
+impl SourceStatement {
+    /// Whether others run by it.
+    fn hides(&self) -> bool {
+        matches!(self.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare)
+    }
+}
+
+/// Why a program is not followed any further.
+enum NotFollowed {
+    /// It is not known what it runs.
+    Unclear(String),
+    /// The node cannot be asked any more.
+    Lost(ClusterError),
+}
+
+impl From<ClusterError> for NotFollowed {
+    fn from(error: ClusterError) -> Self {
+        match error {
+            ClusterError::Server { message, .. } => Self::unclear(&sentence(format!("The server says: {message}"))),
+            error => Self::Lost(error),
+        }
+    }
+}
+
+impl NotFollowed {
+    fn unclear(why: &str) -> Self {
+        Self::Unclear(format!("What it runs is unknown. {why} Write the statements that it runs into the migration."))
+    }
+}
+
+type Followed<'a, T> = Pin<Box<dyn Future<Output = Result<T, NotFollowed>> + 'a>>;
+
+struct Follower {
+    scratch: Scratch,
+    /// How many user variables hold those of programs.
+    holders: usize,
+    /// How many steps were taken.
+    taken: usize,
+    /// The user variables that are not simply known.
+    uncertain: HashMap<String, Certainty>,
+    /// Prepared texts by name, each with the database in which it was prepared.
+    prepared: HashMap<String, (String, Option<String>)>,
+    /// The CREATE statements of procedures by `database.name` in lower case, and the `sql_mode` that each runs in.
+    procedures: BTreeMap<String, (String, Dialect)>,
+    modes: HashMap<String, String>,
+    /// What the current statement runs, so far, and the steps since the last of these.
+    runs: Vec<Run>,
+    steps: Vec<(Option<String>, String)>,
+}
+
+impl Follower {
+    /// What the current statement runs.
+    fn take(&mut self, frame: &Frame) -> Vec<Run> {
+        if !self.steps.is_empty() {
+            self.push(None, frame);
+        }
+        self.holders = 0;
+        std::mem::take(&mut self.runs)
+    }
+
+    /// Adds a statement of the plan.
+    fn push(&mut self, sql: Option<String>, frame: &Frame) {
+        let steps = std::mem::take(&mut self.steps);
+        self.runs.push(Run { sql, database: frame.database.clone(), steps, procedures: BTreeMap::new() });
+    }
+
+    /// Adds something that only the session of the run has to know of.
+    fn step(&mut self, sql: String, frame: &Frame) {
+        self.steps.push((frame.database.clone(), sql));
+    }
+
+    fn count_step(&mut self, depth: usize) -> Result<(), NotFollowed> {
+        self.taken += 1;
+        if depth > DEEPEST || self.taken > MOST_STEPS {
+            return Err(NotFollowed::unclear("It takes too many steps."));
+        }
+        Ok(())
+    }
+
+    /// Goes through steps. Gives the label of a block that is to be left.
+    fn steps<'a>(
+        &'a mut self,
+        steps: &'a [Step],
+        text: &'a str,
+        frame: &'a mut Frame,
+        depth: usize,
+    ) -> Followed<'a, Option<String>> {
+        Box::pin(async move {
+            for step in steps {
+                if let Some(sql) = written(step, text, &[]).filter(|_| !matches!(step, Step::Run(_))) {
+                    let block = frame.block(&sql, true, frame.passes_errors);
+                    if let Some(routine) = self.routine(&block, frame).await?
+                        && !self.is_worth_following(&routine, frame).await?
+                    {
+                        self.leave_to_server(block, &routine, frame);
+                        continue;
+                    }
+                }
+                if let Some(label) = self.one(step, text, frame, depth).await? {
+                    return Ok(Some(label));
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    async fn one(
+        &mut self,
+        step: &Step,
+        text: &str,
+        frame: &mut Frame,
+        depth: usize,
+    ) -> Result<Option<String>, NotFollowed> {
+        match step {
+            Step::Run(span) => self.simple(span.of(text), frame, depth).await.map(|()| None),
+            Step::Leave(label) => Ok(Some(label.clone())),
+            Step::Block(block) => self.block(block, text, frame, depth).await,
+            Step::If(branches) => {
+                for (condition, steps) in branches {
+                    if self.holds(condition.map(|condition| condition.of(text)), frame).await? {
+                        return self.steps(steps, text, frame, depth).await;
+                    }
+                }
+                Ok(None)
+            }
+            Step::While(condition, steps) => {
+                let mut leaves = None;
+                while leaves.is_none() && self.holds(Some(condition.of(text)), frame).await? {
+                    leaves = self.steps(steps, text, frame, depth).await?;
+                }
+                Ok(leaves)
+            }
+        }
+    }
+
+    async fn block(
+        &mut self,
+        block: &Block,
+        text: &str,
+        frame: &mut Frame,
+        depth: usize,
+    ) -> Result<Option<String>, NotFollowed> {
+        let before = (frame.locals.clone(), frame.passes_errors);
+        frame.passes_errors |= block.passes_errors;
+        let leaves = self.steps(&block.steps, text, frame, depth).await?;
+        (frame.locals, frame.passes_errors) = before;
+        Ok(leaves.filter(|label| *label != block.label))
+    }
+
+    /// Goes through a statement that may run others.
+    async fn simple(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
+        self.count_step(depth)?;
+        let quoted = with_quoted_target(sql, frame.dialect, |name| frame.locals.contains_key(name));
+        let sql = quoted.as_deref().unwrap_or(sql);
+        let tokens = tokens(sql, frame.dialect);
+        if let Some(statement) = ProgramStatement::read(sql, frame.dialect, &tokens) {
+            return self.program_statement(sql, statement, frame, depth).await;
+        }
+        let tree = crate::ddl::parse(sql, frame.dialect);
+        match tree.kind {
+            Kind::Set | Kind::Query | Kind::Do => self.of_session(sql, &tree, frame, depth).await?,
+            Kind::Deallocate | Kind::Use => {}
+            Kind::Show | Kind::Explain | Kind::Help => {
+                if matches!(part(&tree, sql, frame.dialect), Part::Foreign(_)) {
+                    self.push(Some(sql.to_owned()), frame);
+                }
+            }
+            Kind::Execute => return Err(NotFollowed::unclear(NOT_PREPARED)),
+            Kind::Compound | Kind::Call => Box::pin(self.call_or_block(sql, tree.kind, frame, depth)).await?,
+            Kind::CreateProcedure => {
+                if let Some(name) = tree.objects.first() {
+                    let name = name.qualified(frame.database.as_deref()).to_lowercase();
+                    let mode = self.mode().await?;
+                    self.modes.insert(name.clone(), mode);
+                    self.procedures.insert(name, (sql.to_owned(), frame.dialect));
+                }
+                self.push(Some(sql.to_owned()), frame);
+            }
+            Kind::Unknown => return Err(NotFollowed::unclear(&format!("It runs `{}`.", sql::first_words(sql)))),
+            kind if kind.class() == Class::Dml => self.change_rows(sql, frame),
+            kind => {
+                let played =
+                    is_played(kind, sql, frame.dialect) && !matches!(part(&tree, sql, frame.dialect), Part::Foreign(_));
+                if played {
+                    self.scratch.outdate(&tree);
+                    if tree.body == Body::Opaque {
+                        return Err(NotFollowed::unclear(&format!(
+                            "`{}` could not be read whole.",
+                            sql::first_words(sql)
+                        )));
+                    }
+                    if !self.scratch.played(sql, &tree.touched(), frame).await? {
+                        return Ok(());
+                    }
+                }
+                self.push(Some(sql.to_owned()), frame);
+            }
+        }
+        Ok(())
+    }
+
+    /// CALL, DECLARE, PREPARE or EXECUTE.
+    async fn program_statement(
+        &mut self,
+        sql: &str,
+        statement: ProgramStatement<'_>,
+        frame: &mut Frame,
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let dialect = frame.dialect;
+        let lower = |name: Token| name.unquoted(sql, dialect).to_lowercase();
+        let written = |expression: &[Token]| text_of(sql, expression).unwrap_or_default();
+        let ((text, database), using) = match statement {
+            ProgramStatement::Call { .. } => return Box::pin(self.call_or_block(sql, Kind::Call, frame, depth)).await,
+            ProgramStatement::Declare { names, data_type, default } => {
+                let kind =
+                    text_of(sql, data_type).ok_or_else(|| NotFollowed::unclear("A DECLARE could not be read."))?;
+                for name in names {
+                    let local = self.local(kind, text_of(sql, default).unwrap_or("NULL"), frame).await?;
+                    frame.locals.insert(lower(name), local);
+                }
+                return Ok(());
+            }
+            ProgramStatement::Prepare { name, text } => {
+                let text = self.text(written(text), frame).await?;
+                self.prepared.insert(lower(name), (text, frame.database.clone()));
+                return Ok(());
+            }
+            ProgramStatement::ExecuteImmediate { text, using } => {
+                ((self.text(written(text), frame).await?, frame.database.clone()), using)
+            }
+            ProgramStatement::Execute { name, using } => {
+                (self.prepared.get(&lower(name)).cloned().ok_or_else(|| NotFollowed::unclear(NOT_PREPARED))?, using)
+            }
+        };
+        let text = text.trim_end_matches(|char: char| char == ';' || char.is_whitespace());
+        if !using.is_empty() {
+            return self.with_parameters(text, written(using), &Frame { database, ..frame.clone() });
+        }
+        // It does not see the program's variables.
+        Box::pin(self.simple(text, &mut Frame { database, ..frame.without_locals() }, depth + 1)).await
+    }
+
+    /// A prepared text with parameters. Only the server can put them in, so it must hold no DDL.
+    fn with_parameters(&mut self, text: &str, using: &str, frame: &Frame) -> Result<(), NotFollowed> {
+        let literal = match frame.dialect.no_backslash_escapes {
+            true => format!("'{}'", text.replace('\'', "''")),
+            false => quote_text(text),
+        };
+        let sql = frame.alone(&format!("EXECUTE IMMEDIATE {literal} {using}"), true);
+        let routine = routine(&sql, frame.dialect, frame.database.as_deref(), &self.procedures);
+        let routine = routine.ok_or_else(|| NotFollowed::unclear("It executes a schema change with parameters."))?;
+        self.leave_to_server(sql, &routine, frame);
+        Ok(())
+    }
+
+    /// A SET or a query.
+    async fn of_session(
+        &mut self,
+        sql: &str,
+        tree: &Statement,
+        frame: &Frame,
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let is_setting = matches!(&tree.body, Body::Set(assignments)
+            if assignments.iter().any(|one| one.scope != Scope::User && !frame.locals.contains_key(&one.name)));
+        let is_understood = tree.kind != Kind::Set || matches!(tree.body, Body::Set(_));
+        if is_setting || !is_understood {
+            if !frame.named(sql).is_empty() {
+                return Err(NotFollowed::unclear("It gives a setting the value of one of its variables."));
+            }
+            self.push(Some(sql.to_owned()), frame);
+            // The plan refuses the others, such as those that would have this session replicate.
+            if part(tree, sql, frame.dialect) == Part::Session {
+                self.assign(sql, &Frame { passes_errors: false, ..frame.clone() }).await?;
+            }
+            return if depth > 0 { self.reads_alike(frame.dialect).await } else { Ok(()) };
+        }
+        if beyond_reading(sql, frame.dialect).is_none() {
+            self.step(frame.alone(sql, true), frame);
+            return self.assign(sql, frame).await;
+        }
+        let held = frame.with_holders(sql);
+        if tree.kind == Kind::Set || !matches!(part(tree, &held, frame.dialect), Part::LeftOut(_)) {
+            // It calls a function that may write.
+            self.forget(SessionUse::of(&held, frame.dialect).sets);
+            self.scratch.changes_rows = true;
+            self.push(Some(frame.block(sql, true, frame.passes_errors)), frame);
+        }
+        Ok(())
+    }
+
+    fn change_rows(&mut self, sql: &str, frame: &Frame) {
+        self.scratch.changes_rows = true;
+        if sql.contains('@') {
+            self.forget(SessionUse::of(sql, frame.dialect).sets);
+        }
+        let names: Vec<String> = frame.named(sql).into_keys().map(|name| quote_name(name)).collect();
+        // A step before it would reset ROW_COUNT().
+        if names.is_empty()
+            || frame.passes_errors
+            || !frame.takes_holders(sql)
+            || SessionUse::of(sql, frame.dialect).looks_back
+        {
+            return self.push(Some(frame.alone(sql, false)), frame);
+        }
+        // The holders get their values as the types of the variables make them.
+        self.step(frame.block(&format!("DO {}", names.join(", ")), true, false), frame);
+        self.push(Some(frame.with_holders(sql)), frame);
+    }
+
+    /// Evaluates a statement that may set variables, where their values can be known.
+    async fn assign(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
+        let uses = SessionUse::of(&frame.with_holders(sql), frame.dialect);
+        let mut certainty = self.certainty(sql, &uses, frame);
+        let is_set = crate::ddl::parse(sql, frame.dialect).kind == Kind::Set;
+        if certainty != Certainty::Unknown && (is_set || !uses.sets.is_empty()) {
+            match self.scratch.ask(sql, frame).await {
+                // It may name what only the migration makes.
+                Err(NotFollowed::Unclear(_)) => certainty = Certainty::Unknown,
+                asked => drop(asked?),
+            }
+        }
+        for name in uses.sets {
+            // A query without a row leaves the variable as it was.
+            let before = self.uncertain.get(&name).copied().filter(|_| !is_set).unwrap_or(Certainty::Known);
+            self.uncertain.insert(name, certainty.max(before));
+        }
+        Ok(())
+    }
+
+    fn certainty(&self, sql: &str, uses: &SessionUse, frame: &Frame) -> Certainty {
+        let read = uses.reads.iter().filter_map(|name| self.uncertain.get(name)).copied();
+        read.fold(self.scratch.certainty(sql, uses, frame), Certainty::max)
+    }
+
+    /// These variables get values that only the run knows.
+    fn forget(&mut self, names: impl IntoIterator<Item = String>) {
+        self.uncertain.extend(names.into_iter().map(|name| (name, Certainty::Unknown)));
+    }
+
+    /// The value of an expression on which it depends what runs. The run compares `proof` of it with the same here.
+    async fn decide(
+        &mut self,
+        value: &str,
+        proof: fn(&str) -> String,
+        frame: &Frame,
+    ) -> Result<Option<String>, NotFollowed> {
+        let frame = &Frame { passes_errors: false, ..frame.clone() };
+        let uses = SessionUse::of(&frame.with_holders(value), frame.dialect);
+        let certainty = self.certainty(value, &uses, frame);
+        if certainty == Certainty::Unknown {
+            return Err(NotFollowed::Unclear(
+                "Which statements it runs depends on what the migration does to rows before it, or on a value that cannot be \
+                 computed beforehand. Apply the statements before it first, and the rest as a migration of its own."
+                    .to_owned(),
+            ));
+        }
+        self.scratch.ask(&format!("SET {ANSWER} = {value}"), frame).await?;
+        let rows = self.scratch.session.query(&format!("SELECT {ANSWER}, {}", proof(ANSWER))).await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        if let Some(expected) = row.get::<Option<String>>(1)?
+            && certainty == Certainty::Known
+            && (uses.reads_tables || uses.needs_session())
+        {
+            let check = format!(
+                "IF NOT ({} <=> '{expected}') THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{OTHER_ANSWER}'; END IF",
+                proof(value)
+            );
+            self.step(frame.block(&check, false, false), frame);
+        }
+        Ok(row.get(0)?)
+    }
+
+    /// Whether a condition holds. ELSE has none.
+    async fn holds(&mut self, condition: Option<&str>, frame: &Frame) -> Result<bool, NotFollowed> {
+        self.count_step(0)?;
+        let Some(condition) = condition else { return Ok(true) };
+        let answer = self.decide(&format!("IF(({condition}), 1, 0)"), ToOwned::to_owned, frame).await?;
+        Ok(answer.as_deref() == Some("1"))
+    }
+
+    /// The text that an expression comes to.
+    async fn text(&mut self, expression: &str, frame: &Frame) -> Result<String, NotFollowed> {
+        // The text itself may hold a password.
+        let digest = |text: &str| format!("SHA2(CONVERT({text} USING utf8mb4), 256)");
+        let text = self.decide(&format!("({expression})"), digest, frame).await?;
+        text.ok_or_else(|| NotFollowed::unclear("The text that it prepares is NULL."))
+    }
+
+    /// A CALL, or a block.
+    async fn call_or_block(&mut self, sql: &str, kind: Kind, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
+        let whole = frame.alone(sql, true);
+        let routine = self.routine(&whole, frame).await?;
+        if let Some(routine) = &routine
+            && !self.is_worth_following(routine, frame).await?
+        {
+            self.leave_to_server(whole, routine, frame);
+            return Ok(());
+        }
+        let before = (self.runs.len(), self.steps.clone());
+        let followed = match kind {
+            Kind::Call => self.call(sql, frame, depth).await,
+            _ => self.program(sql, frame, frame.without_locals(), &[], depth).await,
+        };
+        match (followed, routine) {
+            (Err(NotFollowed::Unclear(_)), Some(routine)) => {
+                self.runs.truncate(before.0);
+                self.steps = before.1;
+                self.leave_to_server(whole, &routine, frame);
+                Ok(())
+            }
+            (followed, _) => followed,
+        }
+    }
+
+    /// Whether something that holds no DDL is followed nevertheless: it only computes, perhaps a text for later; or its row changes may
+    /// have to run in parts.
+    async fn is_worth_following(&mut self, routine: &Routine, frame: &Frame) -> Result<bool, NotFollowed> {
+        const ROWS: &str = "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+        for (database, table) in routine.named.iter().filter(|_| routine.unbounded) {
+            let database = database.as_deref().or(frame.database.as_deref()).unwrap_or_default();
+            let rows = self.scratch.session.query_with(ROWS, (database, table)).await?.scalar::<Option<u64>>()?;
+            if rows.flatten().is_some_and(|rows| rows > ONE_TRANSACTION) {
+                return Ok(true);
+            }
+        }
+        Ok(routine.changed.is_empty())
+    }
+
+    fn leave_to_server(&mut self, sql: String, routine: &Routine, frame: &Frame) {
+        self.scratch.changes_rows = true;
+        self.forget(routine.sets.clone());
+        self.push(Some(sql), frame);
+        if let Some(run) = self.runs.last_mut() {
+            run.procedures.clone_from(&self.procedures);
+        }
+    }
+
+    /// What a call or a block does, where it holds no DDL. Reads the procedures that it calls.
+    async fn routine(&mut self, sql: &str, frame: &Frame) -> Result<Option<Routine>, NotFollowed> {
+        let mut texts = vec![(sql.to_owned(), frame.dialect, frame.database.clone())];
+        let mut seen = Vec::new();
+        while let Some((text, dialect, home)) = texts.pop() {
+            let inner = sql::body(&text, dialect).into_iter().map(|span| span.of(&text));
+            for (database, name) in inner.chain([text.as_str()]).filter_map(|sql| called(sql, dialect)) {
+                let name = (database.or_else(|| home.clone()), name);
+                if seen.contains(&name) {
+                    continue;
+                }
+                match self.procedure(&name, frame.dialect).await {
+                    Ok((text, dialect, _)) => texts.push((text, dialect, name.0.clone())),
+                    // It may stand in a branch that does not run.
+                    Err(NotFollowed::Unclear(_)) => return Ok(None),
+                    Err(lost) => return Err(lost),
+                }
+                seen.push(name);
+            }
+        }
+        Ok(routine(sql, frame.dialect, frame.database.as_deref(), &self.procedures))
+    }
+
+    /// The CREATE statement of a procedure, how it is read, and its `sql_mode`.
+    async fn procedure(
+        &mut self,
+        (database, name): &Name,
+        dialect: Dialect,
+    ) -> Result<(String, Dialect, String), NotFollowed> {
+        let database = database.as_deref().unwrap_or_default();
+        let key = format!("{database}.{name}").to_lowercase();
+        if let Some(((text, dialect), mode)) = self.procedures.get(&key).zip(self.modes.get(&key)) {
+            return Ok((text.clone(), *dialect, mode.clone()));
+        }
+        let show = format!("SHOW CREATE PROCEDURE {}.{}", quote_name(database), quote_name(name));
+        let rows = self.scratch.session.query(&show).await?;
+        let shown = rows.first().map(|row| Ok::<_, ClusterError>((row.get(1)?, row.get(2)?)));
+        let (mode, text): (String, Option<String>) = shown.transpose()?.unwrap_or_default();
+        let text = text.ok_or_else(|| NotFollowed::unclear("The account may not read the procedure's definition."))?;
+        let dialect = dialect.with_sql_mode(&mode);
+        self.procedures.insert(key.clone(), (text.clone(), dialect));
+        self.modes.insert(key, mode.clone());
+        Ok((text, dialect, mode))
+    }
+
+    async fn call(&mut self, sql: &str, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
+        let tokens = tokens(sql, frame.dialect);
+        let Some(ProgramStatement::Call { database, name, arguments }) =
+            ProgramStatement::read(sql, frame.dialect, &tokens)
+        else {
+            return Err(NotFollowed::unclear("It calls no procedure."));
+        };
+        let unquoted = |name: Token| name.unquoted(sql, frame.dialect).into_owned();
+        let name = (database.map(unquoted).or_else(|| frame.database.clone()), unquoted(name));
+        let (text, dialect, mode) = self.procedure(&name, frame.dialect).await?;
+        if dialect != frame.dialect {
+            return Err(NotFollowed::unclear("The procedure was made under another sql_mode."));
+        }
+        let arguments: Vec<&str> = arguments.into_iter().filter_map(|argument| text_of(sql, argument)).collect();
+        // It runs in the mode in which it was made, and gives the caller's back.
+        let callers = self.mode().await?;
+        self.set_mode(&mode, frame).await?;
+        let inside = Frame { database: name.0, ..frame.without_locals() };
+        self.program(&text, frame, inside, &arguments, depth).await?;
+        self.set_mode(&callers, frame).await
+    }
+
+    async fn mode(&mut self) -> Result<String, ClusterError> {
+        Ok(self.scratch.session.query("SELECT @@SESSION.sql_mode").await?.scalar()?.unwrap_or_default())
+    }
+
+    async fn set_mode(&mut self, mode: &str, frame: &Frame) -> Result<(), NotFollowed> {
+        if self.mode().await? != mode {
+            let sql = format!("SET sql_mode = '{mode}'");
+            self.scratch.session.query(&sql).await?;
+            self.push(Some(sql), frame);
+        }
+        Ok(())
+    }
+
+    /// Runs a block, or a procedure with these arguments. They are evaluated in `caller`.
+    async fn program(
+        &mut self,
+        sql: &str,
+        caller: &Frame,
+        mut inside: Frame,
+        arguments: &[&str],
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let program = program(sql, caller.dialect).map_err(|part| {
+            let words = sql::first_words(sql.get(part.start as usize..).unwrap_or_default());
+            NotFollowed::unclear(&format!("`{words}` is not followed."))
+        })?;
+        if program.parameters.len() != arguments.len() {
+            return Err(NotFollowed::unclear("It is called with another number of arguments than it has parameters."));
+        }
+        for ((name, kind), argument) in program.parameters.iter().zip(arguments) {
+            inside.locals.insert(name.clone(), self.local(kind.of(sql).trim(), argument, caller).await?);
+        }
+        self.block(&program.body, sql, &mut inside, depth + 1).await.map(|_| ())
+    }
+
+    /// A new variable of a program, with its first value.
+    async fn local(&mut self, kind: &str, value: &str, frame: &Frame) -> Result<Local, NotFollowed> {
+        self.holders += 1;
+        let holder = format!("@galera_schema_{}", self.holders);
+        let sql = format!("SET {holder} = {value}");
+        self.of_session(&sql, &crate::ddl::parse(&sql, frame.dialect), frame, 0).await?;
+        Ok(Local { holder, kind: kind.to_owned() })
+    }
+
+    /// Whether the server reads quotes in this session as the text was read here.
+    async fn reads_alike(&mut self, dialect: Dialect) -> Result<(), NotFollowed> {
+        match reads_alike(&mut self.scratch.session, dialect).await? {
+            true => Ok(()),
+            false => Err(NotFollowed::unclear("The server reads its quotes in another sql_mode.")),
+        }
+    }
+}

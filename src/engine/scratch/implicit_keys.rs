@@ -1,0 +1,80 @@
+//! The index that the server makes for a foreign key. It goes as soon as another index can serve, also years later.
+//!
+//! Only a flag in the table's file marks it. SHOW CREATE TABLE loses the flag and CREATE TABLE .. LIKE keeps it (10.11.19).
+
+use std::collections::BTreeSet;
+
+use super::database::{Twin, server_only};
+use super::session::on_trial;
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::ddl::ast::KeyType;
+use crate::ddl::model::{Catalog, Key, Table};
+use crate::plan::facts::TableName;
+
+/// The names of the implicit keys that begin with one of `columns`, in lower case: only these can be replaced.
+///
+/// # Errors
+/// The account may not make scratch databases, or the node does not answer.
+pub(crate) async fn find(
+    connector: &Connector,
+    node: &Node,
+    catalog: &Catalog,
+    columns: &BTreeSet<String>,
+) -> Result<Vec<(TableName, Vec<String>)>, ClusterError> {
+    let tables: Vec<(&Table, Vec<&Key>)> = catalog
+        .tables()
+        .map(|table| {
+            (&**table, table.keys.iter().filter(|key| may_be_implicit(table, key, columns)).collect::<Vec<_>>())
+        })
+        .filter(|(_, keys)| !keys.is_empty())
+        .collect();
+    if tables.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut session = on_trial(connector, node).await?;
+    let mut twin = Twin::new(&mut session, &catalog.settings).await?;
+    let mut found = Vec::new();
+    let mut ask = async || {
+        for (table, keys) in &tables {
+            let name = TableName::new(table.database.clone().unwrap_or_default(), &table.name);
+            twin.add(&mut session, &name.database, false).await?;
+            let Some(scratch) = twin.of(&name.database) else { continue };
+            let replaced = replaced(&mut session, &TableName::new(scratch, &name.table), &name, table, keys).await?;
+            found.push((name, replaced));
+        }
+        Ok::<(), ClusterError>(())
+    };
+    let asked = ask().await;
+    twin.end(session).await?;
+    asked.map(|()| found)
+}
+
+fn may_be_implicit(table: &Table, key: &Key, columns: &BTreeSet<String>) -> bool {
+    let first = key.parts.first().and_then(|part| table.column_by_id(part.column));
+    table.is_innodb()
+        && table.partitioning.is_none()
+        && key.kind == KeyType::Index
+        && key.parts.iter().all(|part| part.prefix.is_none() && !part.descending)
+        && first.is_some_and(|column| columns.contains(&column.name.to_lowercase()))
+}
+
+/// Those of `keys` that go from an empty copy when it gets each of them a second time.
+async fn replaced(
+    session: &mut Session,
+    copy: &TableName,
+    real: &TableName,
+    table: &Table,
+    keys: &[&Key],
+) -> Result<Vec<String>, ClusterError> {
+    let again = keys.iter().enumerate().map(|(number, key)| {
+        let columns = key.parts.iter().filter_map(|part| table.column_by_id(part.column));
+        let columns: Vec<String> = columns.map(|column| quote_name(&column.name)).collect();
+        format!("ADD KEY galera_schema_probe_{number} ({})", columns.join(", "))
+    });
+    let copy = copy.quoted();
+    session.query(&format!("CREATE TABLE {copy} LIKE {}", real.quoted())).await?;
+    server_only(session.query(&format!("ALTER TABLE {copy} {}", again.collect::<Vec<_>>().join(", "))).await)?;
+    let left = session.query(&format!("SHOW INDEX FROM {copy}")).await?;
+    let left: Vec<String> = left.iter().map(|row| row.get("Key_name")).collect::<Result<_, _>>()?;
+    Ok(keys.iter().map(|key| key.name.clone()).filter(|name| !left.contains(name)).collect())
+}

@@ -1,0 +1,7 @@
+//! Scratch databases on one node, outside replication, and what is tried in them.
+
+pub(crate) mod database;
+pub(crate) mod expand_calls;
+pub(crate) mod implicit_keys;
+pub(crate) mod rehearsal;
+pub(crate) mod session;

@@ -1,0 +1,221 @@
+//! Sessions in which texts of a migration are tried: nothing in them is replicated, waits or takes long, and only what reads is
+//! evaluated.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
+use crate::plan::beyond_reading;
+use crate::sql::{Cursor, Dialect, UNSAFE_CHARSETS, tokens};
+use crate::verify::SYSTEM_DATABASES;
+
+/// How long one statement may take; on empty tables it takes milliseconds.
+pub(crate) const LIMIT: Duration = Duration::from_secs(5);
+
+/// A session in which nothing is replicated, and that never waits for others.
+pub(crate) async fn unreplicated(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
+    let mut session = connector.session(node).await?;
+    session.query("SET SESSION lock_wait_timeout = 1").await?;
+    alone(&mut session).await?;
+    Ok(session)
+}
+
+/// A session like that for what is only tried: the server itself ends what takes long.
+pub(crate) async fn on_trial(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
+    let mut session = unreplicated(connector, node).await?;
+    still_on_trial(&mut session).await?;
+    Ok(session)
+}
+
+/// After the SETs of a migration: texts are sent in UTF-8, whatever the file was written in.
+pub(crate) const AS_SENT: &str = "SET SESSION character_set_client = utf8mb4, SESSION character_set_results = utf8mb4";
+
+/// The same again, after a SET of somebody else's.
+pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {
+    let engines = ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
+    session.query(AS_SENT).await?;
+    session.query("COMMIT").await?;
+    alone(session).await?;
+    session.query(&format!("SET SESSION max_statement_time = {}", LIMIT.as_secs())).await?;
+    let engine = format!(
+        "SET SESSION default_storage_engine = IF(@@default_storage_engine IN ({engines}), @@default_storage_engine, 'InnoDB')"
+    );
+    session.query(&engine).await?;
+    Ok(())
+}
+
+/// Evaluates what a migration wrote, and says why not where that may do more than read: views and functions can hide it.
+pub(crate) async fn evaluate(
+    session: &mut Session,
+    sql: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+) -> Result<Result<Rows, String>, ClusterError> {
+    match beyond_reading_here(session, sql, dialect, database).await? {
+        Some(does) => Ok(Err(does)),
+        None => Ok(Ok(session.one(sql, 2 * LIMIT).await?)),
+    }
+}
+
+/// What a text may do besides reading, on this server; `None` where it only reads.
+pub(crate) async fn beyond_reading_here(
+    session: &mut Session,
+    sql: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+) -> Result<Option<String>, ClusterError> {
+    if let Some(does) = beyond_reading(sql, dialect) {
+        return Ok(Some(does));
+    }
+    // Views may read views.
+    let mut texts = vec![(sql.to_owned(), dialect)];
+    let mut seen = BTreeSet::new();
+    while let Some((text, dialect)) = texts.pop() {
+        if calls_stored_function(session, &text, dialect).await? {
+            return Ok(Some("calls a stored function".to_owned()));
+        }
+        for (home, name) in tables_read(&text, dialect, database.unwrap_or_default()) {
+            if !seen.insert((home.clone(), name.clone())) {
+                continue;
+            }
+            let Some(definition) = view(session, &home, &name).await? else { continue };
+            let plain = Dialect { ansi_quotes: false, no_backslash_escapes: false, oracle: false, ..dialect };
+            let does = match definition.is_empty() {
+                true => Some("may do what the account cannot see".to_owned()),
+                false => beyond_reading(&definition, plain),
+            };
+            if let Some(does) = does {
+                return Ok(Some(format!("reads the view `{name}`, which {does}")));
+            }
+            texts.push((definition, plain));
+        }
+    }
+    Ok(None)
+}
+
+/// What a view is defined as; `None` for what is no view.
+async fn view(session: &mut Session, database: &str, name: &str) -> Result<Option<String>, ClusterError> {
+    let sql = "SELECT view_definition FROM information_schema.views WHERE table_schema = ? AND table_name = ?";
+    session.query_with(sql, (database, name)).await?.scalar()
+}
+
+/// Whether a text calls a function that stands in a database. It may have the name of a built-in one.
+async fn calls_stored_function(session: &mut Session, sql: &str, dialect: Dialect) -> Result<bool, ClusterError> {
+    let tokens = tokens(sql, dialect);
+    let names: BTreeSet<String> = tokens
+        .windows(2)
+        .filter(|pair| pair[0].is_name() && pair[1].is_punct(b'('))
+        .map(|pair| quote_text(&pair[0].unquoted(sql, dialect)))
+        .collect();
+    if names.is_empty() {
+        return Ok(false);
+    }
+    let names = names.into_iter().collect::<Vec<_>>().join(", ");
+    let sql = format!(
+        "SELECT 1 FROM information_schema.routines WHERE routine_type = 'FUNCTION' AND routine_name IN ({names}) LIMIT 1"
+    );
+    Ok(session.query(&sql).await?.first().is_some())
+}
+
+/// What a text may read, by database and name: what stands after FROM, JOIN, a comma or a parenthesis. Most of it is no table.
+fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)> {
+    let tokens = tokens(sql, dialect);
+    if !tokens.iter().any(|token| token.is_word(sql, "FROM")) {
+        return Vec::new();
+    }
+    let words = Cursor::new(sql, dialect, &tokens);
+    let name = |at: usize| {
+        let token = tokens.get(at).filter(|token| token.is_name())?;
+        Some(token.unquoted(sql, dialect).into_owned())
+    };
+    let begins = |at: &usize| {
+        let before = at - 1;
+        words.punct_at(before, b',')
+            || words.punct_at(before, b'(')
+            || tokens[before].is_any(sql, &["FROM", "JOIN", "STRAIGHT_JOIN", "OJ"])
+    };
+    let table = |at: usize| {
+        let first = name(at)?;
+        Some(match name(at + 2).filter(|_| words.punct_at(at + 1, b'.')) {
+            Some(table) => (first, table),
+            None => (home.to_owned(), first),
+        })
+    };
+    let is_system =
+        |(home, _): &(String, String)| SYSTEM_DATABASES.iter().any(|system| home.eq_ignore_ascii_case(system));
+    (1..tokens.len()).filter(begins).filter_map(table).filter(|table| !is_system(table)).collect()
+}
+
+/// Makes a setting of a migration as a run will make it: for a limited time, and texts are in UTF-8 after it. Says why not where it would
+/// do more than that, or where the server would read texts in another way.
+pub(crate) async fn set(
+    session: &mut Session,
+    sql: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+) -> Result<Result<(), String>, ClusterError> {
+    session.query(&format!("SET SESSION max_statement_time = {}", LIMIT.as_secs())).await?;
+    if let Err(does) = evaluate(session, sql, dialect, database).await? {
+        return Ok(Err(does));
+    }
+    let apart = reads_letters_apart(session).await?;
+    session.query(AS_SENT).await?;
+    Ok(if apart { Ok(()) } else { Err("has the server read letters as quotes".to_owned()) })
+}
+
+/// Whether letters may hold a backslash or a quote in the character set of the session.
+async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError> {
+    let charset: Option<String> = session.query("SELECT @@SESSION.character_set_client").await?.scalar()?;
+    Ok(charset.is_some_and(|charset| !UNSAFE_CHARSETS.contains(&charset.as_str())))
+}
+
+/// Whether the server reads quotes and names in this session as the text was read here.
+pub(crate) async fn reads_alike(session: &mut Session, dialect: Dialect) -> Result<bool, ClusterError> {
+    let mode: String = session.query("SELECT @@SESSION.sql_mode").await?.scalar()?.unwrap_or_default();
+    Ok(dialect.with_sql_mode(&mode) == dialect)
+}
+
+/// Keeps what a session writes on its node.
+pub(crate) async fn alone(session: &mut Session) -> Result<(), ClusterError> {
+    // One by one: each must be in force before anything is written.
+    for sql in ["SET SESSION wsrep_on = OFF", "SET SESSION sql_log_bin = 0"] {
+        session.query(sql).await?;
+    }
+    Ok(())
+}
+
+/// Engines whose tables keep nothing outside of their database.
+const ENGINES: &[&str] = &[
+    "INNODB",
+    "MYISAM",
+    "ARIA",
+    "MEMORY",
+    "HEAP",
+    "CSV",
+    "ARCHIVE",
+    "BLACKHOLE",
+    "MRG_MYISAM",
+    "MERGE",
+    "ROCKSDB",
+    "DEFAULT",
+];
+/// Others that may be named without a sign: `ENGINE CONNECT`.
+const ELSEWHERE: &[&str] =
+    &["CONNECT", "SPIDER", "FEDERATED", "FEDERATEDX", "S3", "OQGRAPH", "SPHINX", "MROONGA", "COLUMNSTORE"];
+
+/// Whether a text names no other engines than those: a scratch table of another one may stand for the same file, or for the same table
+/// on another server.
+pub(crate) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
+    let tokens = tokens(sql, dialect);
+    tokens.iter().enumerate().all(|(at, token)| {
+        let word = token.text(sql).trim_start_matches('@').to_ascii_uppercase();
+        if !matches!(word.rsplit('.').next(), Some("ENGINE" | "STORAGE_ENGINE" | "DEFAULT_STORAGE_ENGINE")) {
+            return true;
+        }
+        let is_set = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'='));
+        let Some(value) = tokens.get(at + 1 + usize::from(is_set)) else { return true };
+        let engine = value.unquoted(sql, dialect).to_ascii_uppercase();
+        // Else a column has that name.
+        if is_set { ENGINES.contains(&engine.as_str()) } else { !ELSEWHERE.contains(&engine.as_str()) }
+    })
+}

@@ -1,0 +1,175 @@
+//! The steps that take a node out of the load balancers and put it back, and what the journal keeps for that.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::runner::{BALANCERS, Runner};
+use super::steps::StepNote;
+use crate::balancer::{FleetSaved, Trouble};
+use crate::engine::runtime::drain;
+use crate::event::UpgradeEvent;
+use crate::failure::sentence;
+use crate::plan::AfterDrainTimeout;
+use crate::upgrade::StepResult;
+
+/// How long a balancer that is being reloaded or restarted may be out of sight.
+const UNSEEN: Duration = Duration::from_secs(10);
+/// How often it is asked meanwhile.
+const EVERY: Duration = Duration::from_millis(250);
+
+impl Runner<'_> {
+    /// The node leaves the load balancers, and its sessions with it.
+    pub(super) async fn drain(&mut self, name: &str) -> StepNote {
+        if self.run.fleet.labels().next().is_none() {
+            self.hint(name, "There is no load balancer; its clients will see the server stop.");
+            return Ok(String::new());
+        }
+        let begun = Instant::now();
+        let mut saved = match self.snapshot(name).await? {
+            Some(saved) => {
+                // It was drained by an earlier attempt. What was true of the others then need not be true now.
+                self.run.fleet.spare(name).await.map_err(|error| error.to_string())?;
+                saved
+            }
+            None => {
+                let saved = self.run.fleet.remember(name).await.map_err(|error| error.to_string())?;
+                self.remember(name, BALANCERS, json!(saved)).await?;
+                saved
+            }
+        };
+        self.touched = true;
+        drain::drain(&self.run, &saved).await.map_err(|error| error.to_string())?;
+        self.held = Some(name.to_owned());
+        let policy = &self.settings.policy;
+        // The process list does not show which clients came through a balancer. The balancers count theirs.
+        let unlisted = self.run.fleet.consent().is_some();
+        let mut session = if unlisted {
+            self.hint(name, "Clients that do not come through a load balancer will see the server stop.");
+            None
+        } else {
+            Some(self.connector.observer(self.node(name)?).await.map_err(|error| error.to_string())?)
+        };
+        let emptied = drain::wait_until_empty(&self.run, &mut saved, session.as_mut(), Vec::new(), policy).await;
+        if let Some(session) = session {
+            session.close().await;
+        }
+        self.keep_snapshot(name, &saved).await?;
+        match emptied {
+            Ok(emptied) => {
+                drain::report_drained(&self.run, name, begun, &emptied);
+            }
+            Err(error)
+                if unlisted
+                    && error.trouble == Trouble::Stayed
+                    && policy.after_drain_timeout == AfterDrainTimeout::CloseAll =>
+            {
+                self.hint(name, format!("{error} They will see the server stop: after_drain_timeout is close-all."));
+            }
+            Err(error) => return Err(error.with_hints()),
+        }
+        Ok(String::new())
+    }
+
+    /// Sees that the drain still holds, and sets it again where a balancer has lost it: a reload or a restart forgets
+    /// it, and clients would meet an unverified server. `answers` says whether the node's server does.
+    pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
+        let begun = Instant::now();
+        while let Some(saved) = self.saved(name) {
+            let watch = match self.run.fleet.extend(&saved).await {
+                Ok(mut saved) => {
+                    self.keep_snapshot(name, &saved).await?;
+                    let watch = drain::keep_drained(&mut self.run, &mut saved).await;
+                    self.keep_snapshot(name, &saved).await?;
+                    watch
+                }
+                Err(error) => Err(error),
+            };
+            match watch {
+                Ok(watch) => {
+                    if let Some(came @ 1..) = watch.sessions {
+                        self.hint(name, format!("{came} session(s) connected although it was drained."));
+                    }
+                    break;
+                }
+                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => sleep(EVERY).await,
+                // To some a server that does not answer is down, and down is all that they say of it. It is looked at
+                // again as soon as it is back.
+                Err(error) if error.trouble == Trouble::NotObeyed && !answers => {
+                    self.hint(name, format!("It is unknown whether it is still drained while it is down: {error}"));
+                    break;
+                }
+                Err(error) => {
+                    return Err(format!(
+                        "{name} must get no clients now, but the drain could not be confirmed: {error}"
+                    ));
+                }
+            }
+        }
+        self.held = Some(name.to_owned());
+        Ok(())
+    }
+
+    /// The node is back in the load balancers.
+    pub(super) async fn admit(&mut self, name: &str) -> StepNote {
+        let begun = Instant::now();
+        match self.snapshot(name).await? {
+            Some(saved) => {
+                drain::put_back(&mut self.run, &saved).await.map_err(|error| error.to_string())?;
+                self.forget(name).await;
+            }
+            None => {
+                let out = self.missing_in(name).await?;
+                if !out.is_empty() {
+                    return Err(format!(
+                        "{name} gets no sessions from {}, and the journal does not hold what was there before. Put it back by hand, then resume.",
+                        out.join(" and ")
+                    ));
+                }
+            }
+        }
+        drain::report_admitted(&self.run, name, begun);
+        Ok(String::new())
+    }
+
+    /// A node whose server runs as before goes back into service.
+    pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
+        // What can be put back is put back, even where one of the balancers is out of sight.
+        let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved(node));
+        if let Some(saved) = saved {
+            self.touched = true;
+            if let Err(error) = drain::put_back(&mut self.run, &saved).await {
+                let left = error.left.iter().map(|left| format!(" {}", sentence(left))).collect::<String>();
+                let reason = sentence(format!("{node} could not be put back: {error}")) + &left;
+                return StepResult::Failed { reason, serving: false };
+            }
+            self.forget(node).await;
+        }
+        self.report(UpgradeEvent::PutBack, node, format!("{node} is back in service, as it was."));
+        StepResult::Done { note: String::new(), seconds_milli: 0 }
+    }
+
+    /// Otherwise a later attempt would take what was before this drain for what was before its own.
+    async fn forget(&mut self, node: &str) {
+        if let Err(why) = self.remember(node, BALANCERS, Value::Null).await {
+            self.hint(node, format!("Its return could not be written to the journal: {why}"));
+        }
+    }
+
+    /// What the balancers said of the node before it was drained, with what has come into the configuration since.
+    async fn snapshot(&mut self, name: &str) -> Result<Option<FleetSaved>, String> {
+        let Some(saved) = self.saved(name) else { return Ok(None) };
+        let extended = self.run.fleet.extend(&saved).await.map_err(|error| error.to_string())?;
+        self.keep_snapshot(name, &extended).await?;
+        Ok(Some(extended))
+    }
+
+    async fn keep_snapshot(&mut self, name: &str, now: &FleetSaved) -> Result<(), String> {
+        if self.saved(name).as_ref() == Some(now) { Ok(()) } else { self.remember(name, BALANCERS, json!(now)).await }
+    }
+
+    fn saved(&self, node: &str) -> Option<FleetSaved> {
+        serde_json::from_value(self.noted(node, BALANCERS)?.clone()).ok()
+    }
+}

@@ -1,0 +1,418 @@
+//! What uses a table, a column or an index: objects in the server, and queries that were seen lately.
+
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+
+use crate::balancer::Fleet;
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Connector, Session, programs, quote_text, snapshot};
+use crate::config::Settings;
+use crate::ddl::ServerProfile;
+use crate::ddl::model::{Catalog, ColumnId, Table};
+use crate::failure::Failure;
+use crate::plan::facts::TableName;
+use crate::sql::Dialect;
+use crate::usage::{
+    Blind, Counter, Finder, Holder, Known, Log, Place, Program, Seen, Thing, Usage, Use, Wanted, lower,
+};
+use crate::verify::{Definition, ObjectKind, Scope};
+
+/// What is asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Asked {
+    /// The table, view or routine.
+    pub table: TableName,
+    /// A column or an index of it.
+    pub member: Option<String>,
+}
+
+/// Queries that were seen in the cluster and at its balancers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Digests {
+    /// By the place that has seen them.
+    pub(super) seen: Vec<(String, Seen)>,
+    pub(super) places: Vec<Place>,
+    pub(super) blind: Vec<Blind>,
+}
+
+/// Says who uses a thing. `read` gets the number of bytes that were read of a file so far.
+///
+/// # Errors
+/// There is no such thing (exit 2), or the cluster cannot be asked (exit 4).
+pub async fn uses(
+    connector: &Connector,
+    settings: &Settings,
+    asked: &Asked,
+    files: &[PathBuf],
+    read: &mut dyn FnMut(&str, u64),
+) -> Result<Usage, Failure> {
+    let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
+    let mut session = first(connector).await.map_err(unseen)?;
+    let profile = ServerProfile::of(session.version().map_err(unseen)?);
+    let dialect = profile.settings.dialect;
+    let catalog = defined(&mut session, &asked.table, &profile).await.map_err(unseen)?;
+    let seen = programs(&mut session, dialect).await.map_err(unseen)?;
+    session.close().await;
+    let (kind, thing) = meant(asked, &catalog, &seen.all)?;
+    let known: Known = known(&catalog);
+    let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
+    if let Some(member) = &asked.member {
+        answer.name = format!("{}.{member}", asked.table);
+    }
+    let mut wanted = vec![Wanted { thing: thing.clone(), through: None }];
+    for program in &seen.all {
+        if !program.text.to_lowercase().contains(thing.needle()) {
+            continue;
+        }
+        let Some(how) = program.uses(&known).of(&thing) else { continue };
+        let name = program.object.to_string();
+        if program.object.kind == ObjectKind::View && how == Use::Names {
+            let view = lower(&TableName::new(&program.object.database, &program.object.name));
+            wanted.push(Wanted { thing: Thing::Table(view), through: Some(name.clone()) });
+        }
+        answer.objects.push(Holder { kind: program.object.kind.word().to_owned(), name, how });
+    }
+    answer.objects.extend(of_tables(&thing, &catalog));
+    answer.objects.sort();
+    answer.blind.extend(seen.hidden.iter().map(|hidden| Blind {
+        source: "objects in the server".to_owned(),
+        why: format!("{}.", hidden.why),
+        next: hidden.grant.clone().unwrap_or_default(),
+    }));
+    let digests = digests(connector, settings, &needles(&wanted)).await;
+    let mut finder = Finder::new(&wanted, &known, dialect, &asked.table.database.to_lowercase());
+    digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
+    answer.places = digests.places;
+    answer.blind.extend(digests.blind);
+    for file in files {
+        answer.places.push(read_queries(file, read, &mut |seen, source| finder.look(seen, source))?);
+    }
+    answer.queries = finder.end();
+    if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
+        counters(connector, &thing, &mut answer).await;
+    }
+    Ok(answer)
+}
+
+/// A session with the first node that takes statements.
+pub(super) async fn first(connector: &Connector) -> Result<Session, ClusterError> {
+    let mut why = None;
+    for node in connector.nodes() {
+        let open = async || -> Result<Session, ClusterError> {
+            let mut session = connector.observer(node).await?;
+            // A node that has lost the others, or is still joining, lets people log in, and refuses this as whatever reads tables.
+            session.query("DO 0").await?;
+            Ok(session)
+        };
+        match open().await {
+            Ok(session) => return Ok(session),
+            Err(error) => why = why.or(Some(error)),
+        }
+    }
+    Err(why.unwrap_or_else(|| ClusterError::Unsupported("The configuration names no node.".to_owned())))
+}
+
+/// The table with those whose foreign keys refer to it.
+pub(super) async fn defined(
+    session: &mut Session,
+    table: &TableName,
+    profile: &ServerProfile,
+) -> Result<Catalog, ClusterError> {
+    let mut names = vec![table.clone()];
+    let facts = tables(session, Tables::Named(&names)).await?;
+    names.extend(facts.tables.into_values().flat_map(|facts| facts.referred_by));
+    names.dedup();
+    let scope = Scope { tables: names, ..Scope::default() };
+    let mut catalog = Catalog::new(profile.settings.clone());
+    for (object, definition) in snapshot(session, &scope).await?.objects {
+        if let Definition::Known { sql, .. } = definition
+            && matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View)
+        {
+            let statement = crate::ddl::parse(&sql, catalog.settings.dialect);
+            catalog.apply(&statement, &sql, Some(&object.database));
+        }
+    }
+    Ok(catalog)
+}
+
+/// The columns of the tables that are known.
+pub(super) fn known(catalog: &Catalog) -> Known {
+    let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
+    let name = |table: &Table| TableName::new(table.database.clone().unwrap_or_default(), &table.name);
+    catalog.tables().filter(|table| !table.incomplete).map(|table| (lower(&name(table)), columns(table))).collect()
+}
+
+/// What the name stands for.
+fn meant(asked: &Asked, catalog: &Catalog, programs: &[Program]) -> Result<(&'static str, Thing), Failure> {
+    use crate::ddl::model::Lookup;
+    let Asked { table, member } = asked;
+    let of_kind = |kinds: &[ObjectKind]| {
+        programs.iter().find(|program| {
+            kinds.contains(&program.object.kind)
+                && lower(&TableName::new(&program.object.database, &program.object.name)) == lower(table)
+        })
+    };
+    let view = of_kind(&[ObjectKind::View]);
+    let found = catalog.table(Some(&table.database), &table.table);
+    match (member, found) {
+        (None, Lookup::Known(_)) => Ok(("table", Thing::Table(lower(table)))),
+        (None, Lookup::Sequence) => Ok(("sequence", Thing::Table(lower(table)))),
+        (None, _) if view.is_some() || found == Lookup::View => Ok(("view", Thing::Table(lower(table)))),
+        (None, _) if of_kind(&[ObjectKind::Function, ObjectKind::Procedure, ObjectKind::Package]).is_some() => {
+            Ok(("routine", Thing::Routine(lower(table))))
+        }
+        (Some(member), Lookup::Known(known)) if known.column(member).is_some() => {
+            Ok(("column", Thing::column(table, member)))
+        }
+        (Some(member), Lookup::Known(known)) if known.key(member).is_some() => Ok(("index", Thing::key(table, member))),
+        (Some(member), _)
+            if view.and_then(Program::columns).is_some_and(|names| names.contains(&member.to_lowercase())) =>
+        {
+            Ok(("column", Thing::column(table, member)))
+        }
+        (Some(member), Lookup::Known(_)) => {
+            Err(Failure::usage(format!("The table {table} has no column and no index `{member}`.")))
+        }
+        _ => Err(Failure::usage(format!(
+            "There is no table, view or routine {table}, or this account may not see it. Write DB.TABLE or DB.TABLE.COLUMN."
+        ))),
+    }
+}
+
+/// Keys, checks, generated columns and foreign keys that name a column or a table.
+fn of_tables(thing: &Thing, catalog: &Catalog) -> Vec<Holder> {
+    let mut found = Vec::new();
+    let mut add = |kind: &str, name: String| found.push(Holder { kind: kind.to_owned(), name, how: Use::Names });
+    for table in catalog.tables() {
+        let home = TableName::new(table.database.clone().unwrap_or_default(), &table.name);
+        let own = match thing {
+            Thing::Column(name, column) if *name == lower(&home) => table.column(column).map(|column| column.id),
+            _ => None,
+        };
+        if let Some(id) = own {
+            let has = |columns: &[ColumnId]| columns.contains(&id);
+            for key in table.keys.iter().filter(|key| key.parts.iter().any(|part| part.column == id)) {
+                add("index", format!("{home}.{}", key.name));
+            }
+            for check in table.checks.iter().filter(|check| has(&check.columns)) {
+                add("check", format!("{home}.{}", check.name));
+            }
+            for column in &table.columns {
+                if column.generated.as_ref().is_some_and(|generated| has(&generated.columns)) {
+                    add("generated_column", format!("{home}.{}", column.name));
+                }
+            }
+            for key in table.foreign_keys.iter().filter(|key| has(&key.columns)) {
+                add("foreign_key", format!("{home}.{}", key.name));
+            }
+        }
+        for key in &table.foreign_keys {
+            let parent = key.parent_database.clone().unwrap_or_else(|| home.database.clone());
+            let parent = lower(&TableName::new(parent, &key.parent_table));
+            let refers = match thing {
+                Thing::Table(name) => *name == parent,
+                Thing::Column(name, column) => {
+                    *name == parent && key.parent_columns.iter().any(|parent| parent.eq_ignore_ascii_case(column))
+                }
+                _ => false,
+            };
+            if refers {
+                add("foreign_key", format!("{home}.{}", key.name));
+            }
+        }
+    }
+    found.dedup();
+    found
+}
+
+/// The names of which every query that matters has one.
+pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
+    let mut names: Vec<String> = wanted.iter().map(|wanted| wanted.thing.needle().to_owned()).collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// The digests that hold one of these names, from every node and every balancer that keeps some.
+pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
+    let mut all = Digests::default();
+    let nodes = connector.look_at_all(async |session| of_node(session, names).await).await;
+    for (node, seen) in connector.nodes().iter().zip(nodes) {
+        let source = format!("performance_schema on {}", node.name);
+        match seen {
+            Ok(Some((place, cut, seen))) => {
+                all.seen.extend(seen.into_iter().map(|seen| (source.clone(), seen)));
+                all.places.push(Place { source: source.clone(), ..place });
+                if cut > 0 {
+                    all.blind.push(blind(source, format!("{cut} long queries are cut or missing."), ""));
+                }
+            }
+            Ok(None) => all.blind.push(blind(
+                source,
+                "It is off.",
+                "performance_schema = ON in the server's configuration switches it on, after a restart.",
+            )),
+            Err(error) => all.blind.push(blind(source, &error, error.grant().unwrap_or_default())),
+        }
+    }
+    match Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving) {
+        Ok(fleet) => {
+            for (source, seen) in fleet.queries(names).await {
+                match seen {
+                    Ok(Some(kept)) => {
+                        all.seen.extend(kept.seen.into_iter().map(|seen| (source.clone(), seen)));
+                        all.places.push(Place { source, queries: kept.queries, since: kept.since });
+                    }
+                    Ok(None) => {}
+                    Err(error) => all.blind.push(blind(source, error, "")),
+                }
+            }
+        }
+        Err(error) => all.blind.push(blind("balancers", error, "")),
+    }
+    all
+}
+
+/// A source that could not be read, why, and what to do about it.
+fn blind(source: impl Into<String>, why: impl ToString, next: &str) -> Blind {
+    Blind { source: source.into(), why: why.to_string(), next: next.to_owned() }
+}
+
+type OfNode = (Place, u64, Vec<Seen>);
+
+async fn of_node(session: &mut Session, names: &[String]) -> Result<Option<OfNode>, ClusterError> {
+    const TABLE: &str = "performance_schema.events_statements_summary_by_digest";
+    if session.query("SELECT @@performance_schema").await?.scalar::<String>()?.is_none_or(|on| on == "0") {
+        return Ok(None);
+    }
+    let held = session
+        .query(&format!(
+            "SELECT CAST(UNIX_TIMESTAMP(MIN(first_seen)) AS SIGNED), COUNT(*), \
+             COALESCE(SUM(digest_text IS NULL OR digest_text LIKE '%...'), 0) FROM {TABLE}"
+        ))
+        .await?;
+    let Some(row) = held.first() else { return Ok(None) };
+    let (since, queries, cut) = (row.get(0)?, row.get(1)?, row.get(2)?);
+    let any: Vec<String> =
+        names.iter().map(|name| format!("LOCATE({}, LOWER(digest_text)) > 0", quote_text(name))).collect();
+    let rows = session
+        .query(&format!(
+            "SELECT schema_name, digest_text, count_star, CAST(UNIX_TIMESTAMP(last_seen) AS SIGNED) FROM {TABLE} WHERE {}",
+            any.join(" OR ")
+        ))
+        .await?;
+    let seen = rows
+        .iter()
+        .map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
+    let seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
+    Ok(Some((Place { source: String::new(), queries, since }, cut, seen)))
+}
+
+/// Reads the queries of a file one by one, `-` for standard input. `read` gets the number of bytes that were read so far.
+///
+/// # Errors
+/// The file cannot be read (exit 2).
+pub(crate) fn read_queries(
+    file: &Path,
+    read: &mut dyn FnMut(&str, u64),
+    take: &mut dyn FnMut(&Seen, &str),
+) -> Result<Place, Failure> {
+    /// After so many bytes somebody wants to know how far it is.
+    const STEP: u64 = 256 << 20;
+    let source = file.display().to_string();
+    let fail = |error: std::io::Error| Failure::usage(format!("`{source}` could not be read: {error}."));
+    let mut lines: Box<dyn BufRead> = if source == "-" {
+        Box::new(BufReader::new(std::io::stdin()))
+    } else {
+        Box::new(BufReader::with_capacity(1 << 20, std::fs::File::open(file).map_err(fail)?))
+    };
+    let mut log = Log::new(jiff::tz::TimeZone::system());
+    let mut place = Place { source: source.clone(), queries: 0, since: None };
+    let (mut bytes, mut reported) = (0_u64, 0_u64);
+    let mut line = Vec::new();
+    loop {
+        line.clear();
+        let length = lines.read_until(b'\n', &mut line).map_err(fail)?;
+        bytes += length as u64;
+        if bytes - reported >= STEP {
+            reported = bytes;
+            read(&source, bytes);
+        }
+        let text = String::from_utf8_lossy(&line);
+        let seen = if length == 0 { log.end() } else { log.line(text.trim_end_matches(['\n', '\r'])) };
+        if let Some(seen) = seen {
+            place.queries += seen.count;
+            place.since = place.since.into_iter().chain(seen.last).min();
+            take(&seen, &source);
+        }
+        if length == 0 {
+            return Ok(place);
+        }
+    }
+}
+
+/// What `userstat` counts of a table or an index.
+async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
+    let (table, key) = match thing {
+        Thing::Table(table) => (table, None),
+        Thing::Key(table, key) => (table, Some(key)),
+        _ => return,
+    };
+    let home = format!("table_schema = {} AND table_name = {}", quote_text(&table.database), quote_text(&table.table));
+    let sql = match key {
+        None => format!("SELECT rows_read, rows_changed FROM information_schema.table_statistics WHERE {home}"),
+        Some(key) => format!(
+            "SELECT rows_read, NULL FROM information_schema.index_statistics WHERE {home} AND index_name = {}",
+            quote_text(key)
+        ),
+    };
+    let of_nodes = connector
+        .look_at_all(async |session| {
+            let on = "SELECT @@userstat, CAST(UNIX_TIMESTAMP() - variable_value AS SIGNED) \
+                      FROM information_schema.global_status WHERE variable_name = 'UPTIME'";
+            let on = session.query(on).await?;
+            let Some(on) = on.first().filter(|row| row.get::<bool>(0).unwrap_or_default()) else { return Ok(None) };
+            let rows = session.query(&sql).await?;
+            let (rows_read, rows_changed) = match rows.first() {
+                Some(row) => (row.get(0)?, row.get(1)?),
+                None => (0, key.is_none().then_some(0)),
+            };
+            Ok(Some(Counter { node: session.node().to_owned(), rows_read, rows_changed, since: on.get(1)? }))
+        })
+        .await;
+    for (node, counter) in connector.nodes().iter().zip(of_nodes) {
+        let source = format!("userstat on {}", node.name);
+        match counter {
+            Ok(Some(counter)) => answer.counters.push(counter),
+            Ok(None) => answer.blind.push(blind(source, "It is off.", "SET GLOBAL userstat = ON switches it on.")),
+            Err(error) => answer.blind.push(blind(source, error, "")),
+        }
+    }
+}
+
+/// How a name on the command line is split: at its dots, those in backquotes left out.
+///
+/// # Errors
+/// It is no name of a table, a column or an index.
+pub fn asked(name: &str, database: Option<&str>, dialect: Dialect) -> Result<Asked, Failure> {
+    let parts: Vec<String> = if name.contains(['`', '"']) {
+        let tokens = crate::sql::tokens(name, dialect.with_sql_mode("ANSI_QUOTES"));
+        let names = tokens.iter().filter(|token| token.text(name) != ".");
+        names.map(|token| token.unquoted(name, dialect).into_owned()).collect()
+    } else {
+        name.split('.').map(ToOwned::to_owned).collect()
+    };
+
+    let asked = |database: &str, table: &str, member: Option<&String>| {
+        Ok(Asked { table: TableName::new(database, table), member: member.cloned() })
+    };
+    match (parts.as_slice(), database) {
+        ([database, name, member], _) => asked(database, name, Some(member)),
+        ([name, member], Some(database)) => asked(database, name, Some(member)),
+        ([database, name], None) => asked(database, name, None),
+        ([name], Some(database)) => asked(database, name, None),
+        _ => Err(Failure::usage(format!(
+            "`{name}` is not the name of an object. Write DB.TABLE, DB.TABLE.COLUMN or DB.TABLE.INDEX."
+        ))),
+    }
+}

@@ -1,0 +1,454 @@
+//! A statement becomes a draft: it is read, and judged on the schema that the ones before it leave.
+
+use std::collections::BTreeSet;
+
+use super::data_loss;
+use super::dependents::columns;
+use super::input::Input;
+use super::named_objects::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
+use super::new_triggers::NewTriggers;
+use super::row_origin::Origins;
+use super::session_state::SessionState;
+use super::temporary_tables::in_one_session;
+use super::time_zone::Subject;
+use super::unreplicated_settings::Local;
+use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
+use crate::ddl::model::{Applied, Catalog, Lookup};
+use crate::ddl::{
+    Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
+    rolling, split, way_back, without_effect,
+};
+use crate::dml::{Change, Routine, SessionUse, Verb, change};
+use crate::plan::backfill::{self, RowHistory, Transactions};
+use crate::plan::facts::TableName;
+use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
+use crate::plan::{
+    ColumnChange, DataCheck, DataConcerned, Draft, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, Part,
+    PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementSource,
+    TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
+};
+use crate::sql::{Dialect, Position};
+
+impl Draft {
+    /// What a row change concerns.
+    fn take_rows(&mut self, change: &Change, database: Option<&str>) {
+        self.effect.tables = backfill::tables(&change.named, database);
+        self.effect.needs = backfill::needs(change, database);
+        let changed = backfill::tables(&change.changed, database);
+        self.effect.names.clone_from(&changed);
+        self.effect.object = changed.first().map(ToString::to_string);
+        // An INSERT adds as many rows as its query reads, about.
+        let adds = matches!(change.verb, Verb::Insert | Verb::Replace) && !change.lists;
+        let read: Vec<TableName> =
+            self.effect.tables.iter().filter(|table| !changed.contains(table)).cloned().collect();
+        self.data.weighs = Some(if adds && !read.is_empty() { read } else { changed });
+        self.backfill.lists = change.lists;
+        self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
+    }
+}
+
+/// A statement as it was written.
+#[derive(Clone, Copy)]
+struct Written<'s> {
+    file: &'s str,
+    position: Position,
+    text: &'s str,
+    dialect: Dialect,
+    tree: &'s Statement,
+    /// The default database in force.
+    database: Option<&'s str>,
+}
+
+impl Written<'_> {
+    /// The database of its table.
+    fn home(&self) -> Option<&str> {
+        self.tree.objects.first().and_then(|name| name.database_or(self.database))
+    }
+}
+
+/// A statement on the tables that the ones before it leave.
+struct Judged {
+    applied: Applied,
+    judgement: Judgement,
+    watches: Vec<WantedWatch>,
+    data: DataConcerned,
+}
+
+/// What the statements so far leave for those after them.
+pub(crate) struct Reader<'c> {
+    /// Where the statement that is being read comes from.
+    part_of: PartOf,
+    drafts: Vec<Draft>,
+    session: SessionState,
+    profile: ServerProfile,
+    /// As the servers have it, whatever the session sets.
+    global: ServerProfile,
+    local: Local,
+    transactions: Transactions,
+    /// The tables whose rows the statements so far change.
+    changed: BTreeSet<TableName>,
+    origins: Origins,
+    history: RowHistory,
+    procedures: Procedures,
+    triggers: NewTriggers,
+    catalog: &'c mut Catalog,
+}
+
+impl<'c> Reader<'c> {
+    pub(crate) fn new(catalog: &'c mut Catalog, profile: &ServerProfile) -> Self {
+        Self {
+            part_of: PartOf { written: 0, number: 1, of: 1 },
+            drafts: Vec::new(),
+            session: SessionState::default(),
+            profile: profile.clone(),
+            global: profile.clone(),
+            local: Local::default(),
+            transactions: Transactions::default(),
+            changed: BTreeSet::new(),
+            origins: Origins::default(),
+            history: RowHistory::new(catalog.clone()),
+            procedures: Procedures::default(),
+            triggers: NewTriggers::default(),
+            catalog,
+        }
+    }
+
+    /// The drafts.
+    pub(crate) fn end(mut self) -> Vec<Draft> {
+        if let Some((index, reason)) = self.transactions.never_committed() {
+            self.drafts[index - 1].part = Part::Foreign(reason);
+        }
+        backfill::units(&mut self.drafts);
+        backfill::locked(&mut self.drafts, self.history.today());
+        self.drafts
+    }
+
+    /// Reads a statement.
+    pub(crate) fn statement(&mut self, input: Input<'_>) {
+        let Input { file, position, text, dialect, database, known, part_of, written: users, steps, routine } = input;
+        let step = |(database, sql)| self.step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
+        let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
+        let tree = crate::ddl::parse(text, dialect);
+        let written = Written { file, position, text, dialect, tree: &tree, database };
+        self.part_of = part_of;
+        let routine = routine.or(self.procedures.follow(&tree, text, dialect, database));
+        let part = known.unwrap_or_else(|| if routine.is_some() { Part::Rows } else { self.part(written) });
+        self.transactions.follow(&tree, text, dialect, &part, self.drafts.len() + 1);
+        let judged = self.apply(written, &part);
+        let mut draft = self.draft(written, part, judged);
+        // A query may fail, and end the migration.
+        let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
+        match draft.part {
+            Part::Rows => self.follow_rows(&mut draft, routine),
+            Part::Session => steps.push(self.step(&tree, text, dialect, database)),
+            Part::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
+            _ => {}
+        }
+        draft.new_trigger = self.triggers.follow(draft.effect.kind, &draft.effect.names);
+        (draft.source.written, draft.source.steps) = (users.map(ToOwned::to_owned), steps);
+        self.drafts.push(draft);
+    }
+
+    /// What a statement is to the plan, in the session that it meets.
+    fn part(&self, written: Written<'_>) -> Part {
+        let Written { text, dialect, tree, .. } = written;
+        let part = part(tree, text, dialect);
+        let objection = match part {
+            Part::Session => self.session.against_setting(tree, text, dialect),
+            Part::Change => self.session.against_change(text, dialect),
+            _ => None,
+        };
+        objection.map_or(part, Part::Foreign)
+    }
+
+    /// Runs a statement on the tables as they are at this point.
+    fn apply(&mut self, written: Written<'_>, part: &Part) -> Judged {
+        let Written { text, dialect, tree, database, .. } = written;
+        let name = tree.objects.first();
+        let existed = name.is_none_or(|name| self.exists(name, database));
+        self.origins.touch(&tree.touched(), database, self.catalog);
+        let rows = name.map_or(Rows::Unknown, |name| self.origins.of(name, database, self.catalog));
+        let read = read_by(tree, text, database, dialect);
+        let weighs = self.weighs(tree, database, read.as_deref());
+        let applied = self.catalog.run(tree, text, database, &self.profile);
+        let judgement = self.judge(written, &applied);
+        let watches = match part {
+            Part::Change => self.history.schema(self.drafts.len() + 1, tree, &applied, database, self.catalog),
+            _ => Vec::new(),
+        };
+        let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
+        let (data_checks, late_checks) = self.questions(written, &applied, &rows, is_changed);
+        let destroys = data_loss::of_today(&judgement.destroys, &applied, &self.origins, database, self.catalog);
+        let rows_met = RowsMet::of(tree, text, database, &applied, &rows, &self.profile);
+        self.origins.follow(tree, database, existed, read);
+        let fresh = rows == Rows::Nowhere;
+        let empty = fresh && !is_changed;
+        let (drops, keeps, not_kept) = (databases_dropped(tree), Keeps::by(&applied), None);
+        let data = DataConcerned {
+            weighs,
+            drops,
+            fresh,
+            empty,
+            data_checks,
+            late_checks,
+            rows_met,
+            destroys,
+            not_kept,
+            keeps,
+        };
+        Judged { applied, judgement, watches, data }
+    }
+
+    /// What the server will do.
+    fn judge(&mut self, written: Written<'_>, applied: &Applied) -> Judgement {
+        let Written { text, tree, .. } = written;
+        let mut judgement = judge(tree, text, applied, &self.profile);
+        if let Some(after) = applied.after.as_deref().filter(|_| judgement.certain && judgement.moves == Moves::Rows) {
+            self.catalog.rebuilt(after);
+        }
+        if applied.problems.is_empty() {
+            judgement.reasons.extend(without_effect(tree, applied.before.as_deref(), &self.profile));
+        }
+        judgement
+    }
+
+    fn draft(&mut self, written: Written<'_>, part: Part, judged: Judged) -> Draft {
+        let Written { file, position, text, dialect, tree, database } = written;
+        if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
+            for (loss, _) in self.drafts.iter_mut().flat_map(|draft| &mut draft.data.destroys) {
+                loss.look_at(tree, text, database);
+            }
+        }
+        let own = self.own_values(written, &judged);
+        let Judged { applied, mut judgement, watches, data } = judged;
+        let moves = (!data.empty).then_some(judgement.moves);
+        let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
+        let zone = subject.in_zone(self.local.time_zone(), &self.global);
+        let carried = self.local.carried(tree);
+        judgement.execute.insert_str(0, &carried);
+        let copy = self.copy(written, &applied);
+        let session = self.session.before(text, dialect);
+        let shadow = ColumnChange::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
+        let is_database =
+            matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
+        let is_change = part == Part::Change;
+        let in_place = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
+        let effect = StatementEffect {
+            kind: tree.kind,
+            object: tree.objects.first().map(|name| name.qualified(database)),
+            names: tree.touched().iter().filter_map(|name| in_place(name)).collect(),
+            tables: tables_of(tree, database),
+            operations: tree.clause_summaries(text),
+            needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
+        };
+        let appended = append_members(tree, text, &applied, &judgement, &self.profile);
+        let stays_here = self.local.against(tree).or(zone.against).or_else(|| in_one_session(tree));
+        let stays_here = stays_here.or_else(|| drops_duplicates(tree, text, dialect));
+        let methods = MethodFacts {
+            carried,
+            lift_at: lift_at(tree),
+            stays_here: stays_here.or_else(|| own.as_ref().map(|own| own.why.clone())),
+            zone_use: zone.uses,
+            alike: zone.instead.or(own.and_then(|own| own.instead)).or_else(|| filled_apart(tree, text, dialect)),
+            split: parts(tree, text, &applied, &judgement, &self.profile),
+            rolling: rolling(tree, text, &applied, &self.profile),
+            preparation: preparation(tree, text, &applied, dialect),
+            no_shadow: shadow.clone().and_then(Result::err),
+            new_column: shadow.and_then(Result::ok),
+            alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
+            copy,
+        };
+        // It may be the one that the statement makes.
+        let default = database.filter(|_| !is_database).map(ToOwned::to_owned);
+        let (file, line, sql) = (file.to_owned(), position.line, text.to_owned());
+        let filled =
+            matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))));
+        Draft {
+            index: self.drafts.len() + 1,
+            source: StatementSource { file, line, sql, written: None, session, steps: Vec::new(), database: default },
+            column: position.column,
+            dialect,
+            effect,
+            data,
+            backfill: RowChangeFacts { filled, watches, ..RowChangeFacts::default() },
+            methods,
+            columns: columns(tree),
+            job: Job::of(tree, &applied, &judgement),
+            judgement,
+            rehearsal: ScratchResult::default(),
+            after: applied.after.clone(),
+            way_back: way_back(tree, text, &applied, database),
+            switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
+            idempotence: Idempotence::of(tree, &applied),
+            problems: if is_change { applied.problems } else { Vec::new() },
+            new_trigger: false,
+            dependents: Vec::new(),
+            part_of: self.part_of,
+            limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
+            mentions: mentions(tree, text, database, dialect),
+            part,
+        }
+    }
+
+    /// What each node would compute by itself for the rows that are there.
+    fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
+        // An UPDATE in the place of the same statement has put the values there already.
+        let puts = |last: &Draft| last.part == Part::Rows && last.part_of.written == self.part_of.written;
+        if judged.data.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
+            return None;
+        }
+        let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
+        own_values(written.tree, written.text, before, after, written.dialect, self.local.time_zone())
+    }
+
+    /// What a copying tool would be asked for.
+    fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
+        let Written { text, tree, database, .. } = written;
+        let mut copy =
+            table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
+        if let Ok(copy) = &mut copy {
+            // They are asked when the statements before have run: the table is then as the statement meets it.
+            let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());
+            let by_then = data_checks_then(written, applied, &there);
+            copy.guards = by_then.into_iter().filter(|check| check.blind.is_none()).map(|check| check.some()).collect();
+        }
+        Some(copy)
+    }
+
+    /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
+    fn follow_rows(&mut self, draft: &mut Draft, routine: Option<Routine>) {
+        let database = draft.source.database.clone();
+        let database = database.as_deref();
+        let change = routine.as_ref().map(Routine::change).or_else(|| change(&draft.source.sql, draft.dialect));
+        let divided = change
+            .as_ref()
+            .map(|change| backfill::divided(change, &draft.source.sql, draft.dialect, database, self.catalog));
+        draft.backfill.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
+        let needs_session = change.as_ref().is_none_or(|change| change.needs_session);
+        match &routine {
+            Some(routine) => self.session.computes(routine.sets.clone()),
+            None if needs_session => self.session.computes(SessionUse::of(&draft.source.sql, draft.dialect).sets),
+            None => {}
+        }
+        draft.backfill.rows = Some(RowWork {
+            parts: divided.and_then(Result::ok),
+            needs_session,
+            transaction: self.transactions.begun,
+            own_isolation: self.session.sets_isolation,
+            routine,
+            ..RowWork::default()
+        });
+        self.history.rows(draft, change.as_ref(), self.catalog);
+        if let Some(change) = &change {
+            draft.take_rows(change, database);
+            draft.backfill.seeds_ids = draft.effect.names.iter().any(|table| self.seeds_ids(change, table));
+            self.changed.extend(backfill::tables(&change.changed, database));
+        }
+    }
+
+    /// Whether the server numbers the rows that a statement adds to a table which the migration has made.
+    fn seeds_ids(&self, change: &Change, table: &TableName) -> bool {
+        let known = |catalog: &Catalog| catalog.table(Some(&table.database), &table.table).table().cloned();
+        let is_left_out = |name: &str| change.fills.iter().all(|filled| !filled.eq_ignore_ascii_case(name));
+        !change.fills.is_empty()
+            && known(self.history.today()).is_none()
+            && known(self.catalog)
+                .is_some_and(|it| it.columns.iter().any(|it| it.auto_increment && is_left_out(&it.name)))
+    }
+
+    /// Whether the migration has made a trigger. It might run for each row that is filled.
+    fn makes_trigger(&self) -> bool {
+        self.drafts.iter().any(|draft| draft.effect.kind == Kind::CreateTrigger)
+    }
+
+    /// What a statement asks the rows: those of today, or, where statements before it change them, those that it will meet.
+    fn questions(
+        &self,
+        written: Written<'_>,
+        applied: &Applied,
+        rows: &Rows,
+        is_changed: bool,
+    ) -> (Vec<DataCheck>, Vec<LateCheck>) {
+        let (tree, home) = (written.tree, written.home());
+        // The table cannot be determined.
+        if home.is_none() {
+            return Default::default();
+        }
+        let (before, strict) = (&applied.before, self.profile.known_strict() != Some(false));
+        let fails = |check: &DataCheck| !check.is_of_a_loss(tree, before.as_deref(), strict);
+        if is_changed {
+            let there = tree.objects.first().map_or(Rows::Unknown, |name| {
+                Rows::In(TableName::new(home.unwrap_or_default(), &name.name.value), before.clone())
+            });
+            let by_then = data_checks_then(written, applied, &there).into_iter();
+            let asked = by_then.filter(|check| check.blind.is_none() && fails(check));
+            return (Vec::new(), asked.map(LateCheck::from).collect());
+        }
+        // A parent without a database is of the child's.
+        let parent = |name: &ObjectName| Parent {
+            rows: self.origins.of(name, home, self.catalog),
+            table: self.catalog.table(name.database_or(home), &name.name.value).table().cloned(),
+        };
+        let asked = data_checks(tree, written.text, applied, rows, &parent).into_iter().filter(fails);
+        (asked.collect(), Vec::new())
+    }
+
+    /// Follows a statement that runs in the session and changes no row.
+    fn step(&mut self, tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> SessionStep {
+        let assignments = if let Body::Set(assignments) = &tree.body { assignments.as_slice() } else { &[] };
+        for assignment in assignments.iter().filter(|one| one.scope != Scope::User) {
+            self.profile.set(&assignment.name, assignment.value.of(text));
+        }
+        self.local.follow(assignments, text, &self.global);
+        self.session.step(tree, text, dialect, database)
+    }
+
+    fn exists(&self, name: &ObjectName, database: Option<&str>) -> bool {
+        !matches!(self.catalog.table(name.database_or(database), &name.name.value), Lookup::Absent)
+    }
+
+    /// The tables of today in which the rows are that a statement works on.
+    fn weighs(&self, tree: &Statement, database: Option<&str>, read: Option<&[TableName]>) -> Option<Vec<TableName>> {
+        // What partition maintenance reads of another table is all that it reads.
+        let other: Vec<&ObjectName> =
+            others(tree).filter(|(op, _)| op.reads_the_other()).map(|(_, table)| table).collect();
+        let names = if other.is_empty() { tree.objects.iter().collect() } else { other };
+        if names.is_empty() || !of_tables(tree.kind) {
+            return None;
+        }
+        if let Some(read) = read {
+            return Some(read.to_vec());
+        }
+        let mut tables = Vec::new();
+        for name in names {
+            tables.extend(self.origins.of(name, database, self.catalog).tables()?);
+        }
+        tables.sort();
+        tables.dedup();
+        Some(tables)
+    }
+}
+
+fn parts(
+    tree: &Statement,
+    text: &str,
+    applied: &Applied,
+    judgement: &Judgement,
+    profile: &ServerProfile,
+) -> Vec<(SplitPart, Job)> {
+    let parts = split(tree, text, applied, judgement, profile);
+    let with_job = |part: SplitPart| {
+        let job = Job::of(&part.statement, &part.applied, &part.judgement);
+        (part, job)
+    };
+    parts.into_iter().map(with_job).collect()
+}
+
+/// What a statement asks of the rows once the statements before it have run.
+fn data_checks_then(written: Written<'_>, applied: &Applied, rows: &Rows) -> Vec<DataCheck> {
+    let parent = |name: &ObjectName| Parent {
+        rows: Rows::In(TableName::new(name.database_or(written.home()).unwrap_or_default(), &name.name.value), None),
+        table: None,
+    };
+    data_checks(written.tree, written.text, applied, rows, &parent)
+}

@@ -1,0 +1,196 @@
+//! How much a statement destroys, and of what is there today.
+
+use std::fmt;
+
+use super::row_origin::Origins;
+use crate::ddl::model::{Applied, Catalog, Table};
+use crate::ddl::{Loss, Lost, Reason};
+use crate::plan::{Destroyed, Rolling, Rows, Situation, size};
+
+/// The code of the reason that names a loss, and of the word by which a person accepts it.
+pub(crate) const DATA_LOSS: &str = "data-loss";
+
+impl fmt::Display for Destroyed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what())?;
+        self.instead().map_or(Ok(()), |instead| write!(f, " {instead}"))
+    }
+}
+
+impl Destroyed {
+    /// What is lost, and how much.
+    pub fn what(&self) -> String {
+        let bytes = self.bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
+        let rows = self.rows.map(|rows| format!(" That is about {} rows{bytes}.", thousands(rows)));
+        let not_kept = self.not_kept.as_ref().map(|why| format!(" It is not kept: {why}"));
+        format!("{}{}{}", self.loss, rows.unwrap_or_default(), not_kept.unwrap_or_default())
+    }
+
+    /// The statement that keeps it, where there is one.
+    pub fn instead(&self) -> Option<String> {
+        self.loss.keep.as_ref().map(|keep| format!("MODIFY keeps the values: {keep}"))
+    }
+
+    /// As the first reason of its statement.
+    pub(crate) fn reason(&self) -> Reason {
+        Reason::new(DATA_LOSS, self.to_string())
+    }
+}
+
+/// A number with commas between its thousands.
+pub(crate) fn thousands(number: impl ToString) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// The losses that concern data of today, each with the place where its rows are: what the plan itself has made holds
+/// nothing yet. `origins` is what it was before the statement, whose tables it knows.
+pub(crate) fn of_today(
+    losses: &[Loss],
+    applied: &Applied,
+    origins: &Origins,
+    database: Option<&str>,
+    catalog: &Catalog,
+) -> Vec<(Loss, Rows)> {
+    let mut found = Vec::new();
+    for loss in losses {
+        let mut loss = loss.clone();
+        let Some(table) = loss.table.clone() else {
+            found.push((loss, Rows::Unknown));
+            continue;
+        };
+        loss.database = loss.database.or_else(|| database.map(ToOwned::to_owned));
+        let rows = origins.at(loss.database.as_deref(), &table, catalog);
+        let column = match &loss.lost {
+            Lost::Column { column, .. } | Lost::Values { column, .. } => Some(column),
+            _ => None,
+        };
+        let made_by_the_plan = match (&rows, column) {
+            (Rows::Nowhere | Rows::Copied(_), _) => true,
+            (Rows::In(_, Some(today)), Some(column)) => is_new(column, applied.before.as_deref(), today),
+            _ => false,
+        };
+        if !made_by_the_plan {
+            found.push((loss, rows));
+        }
+    }
+    found
+}
+
+/// Whether a column of the table at this point is none of today's.
+fn is_new(column: &str, now: Option<&Table>, today: &Table) -> bool {
+    now.and_then(|table| table.column(column)).is_some_and(|column| today.column_by_id(column.id).is_none())
+}
+
+/// What a statement destroys, with the sizes of today.
+pub(crate) fn measured(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> Vec<Destroyed> {
+    let sizes = situation.sizes;
+    let mut found = Vec::new();
+    for (loss, rows) in losses {
+        let facts: Option<Vec<_>> = match (&loss.lost, &loss.database) {
+            (Lost::Database, Some(database)) if situation.rolling != Rolling::Offline => {
+                let there = sizes.iter().filter(|(table, _)| table.database == *database);
+                let there: Vec<_> = there.map(|(_, facts)| facts).collect();
+                if there.is_empty() {
+                    continue;
+                }
+                Some(there)
+            }
+            _ => rows.tables().and_then(|tables| tables.iter().map(|table| sizes.get(table)).collect()),
+        };
+        let sum = |part: fn(&crate::plan::facts::TableFacts) -> Option<u64>| -> Option<u64> {
+            facts.as_ref()?.iter().map(|facts| part(facts)).sum()
+        };
+        let (rows, bytes) = match &loss.lost {
+            Lost::Database | Lost::Table { .. } | Lost::Rows => (sum(|facts| facts.rows), sum(|facts| facts.bytes())),
+            Lost::Column { .. } => (sum(|facts| facts.rows), None),
+            Lost::Partitions { partitions, .. } => match facts.as_deref() {
+                Some([facts]) if partitions.is_empty() => (facts.rows, facts.bytes()),
+                Some([facts]) => {
+                    let parts: Option<Vec<_>> =
+                        partitions.iter().map(|name| facts.by_partition.get(&name.to_lowercase())).collect();
+                    let parts = parts.unwrap_or_default();
+                    let sum = |part: fn(&(u64, u64)) -> u64| {
+                        (!parts.is_empty()).then(|| parts.iter().map(|facts| part(facts)).sum())
+                    };
+                    (sum(|(rows, _)| *rows), sum(|(_, bytes)| *bytes))
+                }
+                _ => (None, None),
+            },
+            Lost::Sequence { .. } | Lost::History | Lost::Values { .. } | Lost::Misfits | Lost::Unknown => (None, None),
+        };
+        found.push(Destroyed { loss, rows, bytes, not_kept: None });
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::plan::analyze::texts::drafted;
+
+    /// What each statement destroys of today's data.
+    fn lost(text: &str) -> Vec<Vec<String>> {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let dump = "CREATE TABLE app.t (id INT PRIMARY KEY, title VARCHAR(128), n INT);";
+        let mut catalog = Catalog::from_dump(dump, profile.settings.clone());
+        let drafts = drafted(text, "app", &mut catalog, &profile);
+        let words = |destroyed: (Loss, Rows)| {
+            Destroyed { loss: destroyed.0, rows: None, bytes: None, not_kept: None }.to_string()
+        };
+        drafts.into_iter().map(|draft| draft.data.destroys.into_iter().map(words).collect()).collect()
+    }
+
+    #[test]
+    fn what_the_plan_itself_has_made_is_no_loss() {
+        for (text, lost_by) in [
+            ("CREATE TABLE n (id INT); DROP TABLE n", &[0, 0][..]),
+            ("DROP TABLE t; CREATE TABLE t (id INT); DROP TABLE t", &[1, 0, 0]),
+            ("RENAME TABLE t TO old; CREATE TABLE t (id INT); TRUNCATE t; DROP TABLE old", &[0, 0, 0, 1]),
+            ("ALTER TABLE t ADD c INT; ALTER TABLE t DROP c, DROP n", &[0, 1]),
+            ("DROP TABLE IF EXISTS other.t, t", &[2]),
+        ] {
+            assert_eq!(lost(text).iter().map(Vec::len).collect::<Vec<_>>(), lost_by, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_column_that_a_later_statement_adds_again_could_be_modified() {
+        let found = lost("ALTER TABLE `t` DROP COLUMN `title`; ALTER TABLE `t` ADD `title` VARCHAR(129) NOT NULL;");
+        assert_eq!(
+            found[0],
+            [
+                "All values of column `title` of `app.t` are lost: the column is dropped, and a new, empty one is added. MODIFY \
+                 keeps the values: ALTER TABLE `t` MODIFY COLUMN `title` VARCHAR(129) NOT NULL"
+            ]
+        );
+        assert!(found[1].is_empty());
+    }
+
+    #[test]
+    fn ignore_may_only_delete_the_same_rows_everywhere() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        for (table, asked) in [("(id INT PRIMARY KEY, a INT)", 0), ("(id INT, a INT)", 1)] {
+            let mut catalog = Catalog::from_dump(&format!("CREATE TABLE app.t {table};"), profile.settings.clone());
+            let drafts = drafted("ALTER IGNORE TABLE t ADD UNIQUE (a)", "app", &mut catalog, &profile);
+            assert_eq!((drafts[0].data.data_checks.len(), drafts[0].data.destroys.len()), (asked, 1), "{table}");
+        }
+    }
+
+    #[test]
+    fn numbers_read_easily() {
+        for (number, text) in
+            [(0, "0"), (999, "999"), (1000, "1,000"), (200_000, "200,000"), (12_345_678, "12,345,678")]
+        {
+            assert_eq!(thousands(number), text);
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! What a statement leaves to see, and whether it may be sent once more: a run asks both when the answer to it was not heard.
+
+use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
+use crate::ddl::model::{Applied, Table};
+use crate::plan::Idempotence;
+
+impl Idempotence {
+    pub(crate) fn of(tree: &Statement, applied: &Applied) -> Self {
+        Self { must_show: must_show(tree, applied), repeatable: repeatable(tree), reaches_others: reaches_others(tree) }
+    }
+}
+
+/// Whether the statement must leave another definition behind when it succeeds. Only where that is certain: something is
+/// added, dropped or renamed, and no IF [NOT] EXISTS allows for it to be done already.
+fn must_show(tree: &Statement, applied: &Applied) -> bool {
+    let certain = match &tree.body {
+        Body::AlterTable(alter) => !alter.if_exists && alter.operations().any(always_shows),
+        Body::CreateIndex(create) => !create.key.if_not_exists,
+        Body::DropIndex(drop) => !drop.if_exists,
+        _ => false,
+    };
+    // A column that is dropped and added again may be what it was.
+    let same = applied.before.as_deref().zip(applied.after.as_deref());
+    let is_same = |(before, after): (&Table, &Table)| before.same_definition(after) || replaces_key(before, after);
+    certain && !trades_keys(tree) && !same.is_some_and(is_same)
+}
+
+/// Whether a new key takes the place of one that the server has made for a foreign key. The two may be printed alike.
+fn replaces_key(before: &Table, after: &Table) -> bool {
+    let implicit = |table: &Table| table.keys.iter().filter(|key| key.generated_for_fk).count();
+    implicit(after) < implicit(before) && after.keys.len() == before.keys.len()
+}
+
+/// Whether it drops keys and adds some. The server leaves one that is the same where it stands.
+fn trades_keys(tree: &Statement) -> bool {
+    use Operation as O;
+    let any = |wanted: fn(&O) -> bool| tree.operations().into_iter().any(wanted);
+    any(|op| matches!(op, O::DropKey { .. } | O::DropForeignKey { .. } | O::DropConstraint { .. }))
+        && any(|op| matches!(op, O::AddKey(_) | O::AddForeignKey(_)))
+}
+
+fn always_shows(operation: &Operation) -> bool {
+    match operation {
+        Operation::AddColumn { if_not_exists, .. } => !if_not_exists,
+        Operation::AddKey(key) => !key.if_not_exists,
+        Operation::AddForeignKey(key) => !key.if_not_exists,
+        Operation::DropColumn { if_exists, .. }
+        | Operation::RenameColumn { if_exists, .. }
+        | Operation::DropKey { if_exists, .. } => !if_exists,
+        _ => false,
+    }
+}
+
+/// Whether the statement may be sent again when it is unknown whether it ran, and no definition shows it. Rows thrown away
+/// twice, names swapped back or a sequence restarted are no small thing, so only definitions and maintenance count.
+fn repeatable(tree: &Statement) -> bool {
+    const HEADS: &[&str] = &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
+    let once = match &tree.body {
+        // OR REPLACE throws away what was written to the first one.
+        Body::CreateTable(create) => create.or_replace || !create.unknown.is_empty(),
+        Body::Sequence(sequence) => sequence.or_replace || tree.kind == Kind::AlterSequence,
+        Body::CreateIndex(create) => !create.unknown.is_empty(),
+        Body::DropIndex(drop) => !drop.unknown.is_empty(),
+        Body::AlterTable(alter) => alter.operations().any(only_once),
+        Body::Opaque => true,
+        _ => false,
+    };
+    !once && HEADS.iter().any(|head| tree.kind.name().starts_with(head))
+}
+
+/// Whether the statement may change objects of its database that are not among its tables: a routine, a trigger, or a table under
+/// a new name.
+fn reaches_others(tree: &Statement) -> bool {
+    use Kind as K;
+    let on_tables = matches!(
+        tree.kind,
+        K::AlterTable
+            | K::CreateIndex
+            | K::DropIndex
+            | K::CreateTable
+            | K::OptimizeTable
+            | K::AnalyzeTable
+            | K::RepairTable
+            | K::TruncateTable
+            | K::CreateView
+            | K::AlterView
+            | K::CreateSequence
+            | K::AlterSequence
+    );
+    let renames = |operation: &&Operation| matches!(operation, Operation::RenameTable(_) | Operation::Opaque);
+    !on_tables || matches!(tree.body, Body::Opaque) || tree.operations().iter().any(renames)
+}
+
+/// Rows go, or change places: an exchange that is repeated is undone.
+fn only_once(operation: &Operation) -> bool {
+    use PartitionOp as P;
+    match operation {
+        Operation::RenameTable(_) | Operation::DiscardTablespace | Operation::ImportTablespace | Operation::Opaque => {
+            true
+        }
+        Operation::Partition(partition) => matches!(
+            **partition,
+            P::Exchange { .. }
+                | P::Truncate(_)
+                | P::Drop { .. }
+                | P::ConvertToTable { .. }
+                | P::ConvertFromTable { .. }
+                | P::Discard(_)
+                | P::Import(_)
+        ),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::ddl::ServerProfile;
+    use crate::ddl::model::Catalog;
+    use crate::plan::Draft;
+    use crate::plan::analyze::texts::drafted;
+
+    fn read(sql: &str) -> Draft {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::new(profile.settings.clone());
+        let create = "CREATE TABLE t (a INT PRIMARY KEY, b INT, c INT, KEY k (b))";
+        drafted(format!("{create}; {sql}"), "app", &mut catalog, &profile).pop().unwrap()
+    }
+
+    #[test]
+    fn only_what_is_certain_must_show() {
+        for sql in [
+            "ALTER TABLE t ADD COLUMN d INT",
+            "ALTER TABLE t ADD d INT COMMENT 'where EXISTS'",
+            "ALTER TABLE t DROP COLUMN `c`",
+            "ALTER TABLE t DROP COLUMN IF EXISTS`x`, ADD d INT",
+            "ALTER TABLE t RENAME COLUMN b TO d",
+            "CREATE INDEX i ON t (c)",
+            "DROP INDEX k ON t",
+        ] {
+            assert!(read(sql).idempotence.must_show, "{sql}");
+        }
+        for sql in [
+            "ALTER TABLE t DROP COLUMN IF EXISTS`c`",
+            "ALTER TABLE t DROP COLUMN IF EXISTS/**/c",
+            "ALTER TABLE t ADD COLUMN IF NOT EXISTS`d`INT",
+            "ALTER TABLE IF EXISTS`t`DROP c",
+            "ALTER TABLE t DROP COLUMN c, ADD c INT",
+            "ALTER TABLE t DROP KEY k, ADD KEY k (b)",
+            "ALTER TABLE nobody_knows DROP KEY k, ADD KEY k (b)",
+            "ALTER TABLE t COMMENT 'x'",
+            "CREATE INDEX IF NOT EXISTS`i`ON t (c)",
+            "DROP INDEX IF EXISTS`k`ON t",
+            "OPTIMIZE TABLE t",
+        ] {
+            assert!(!read(sql).idempotence.must_show, "{sql}");
+        }
+    }
+
+    #[test]
+    fn what_moves_or_removes_rows_is_never_sent_again_on_a_guess() {
+        for sql in [
+            "alter table t exchange partition p with table s",
+            "alter table t truncate partition p",
+            "alter table t drop partition p",
+            "alter table t rename to s",
+            "alter table t frobnicate",
+            "rename table t to x, s to t, x to s",
+            "alter sequence s restart 1",
+            "truncate table t",
+            "create or /**/replace table t (a int)",
+            "create/**/or/**/replace sequence s",
+            "repair table t",
+        ] {
+            assert!(!read(sql).idempotence.repeatable, "{sql}");
+        }
+        for sql in [
+            "alter table t force",
+            "alter table t alter b set default 1",
+            "create table s (a int comment 'replace')",
+            "create or replace view v as select 1",
+            "grant select on d.* to u",
+        ] {
+            assert!(read(sql).idempotence.repeatable, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Texts become analyses: each statement parsed, and judged on the tables and the session that those before it leave.
+
+pub(crate) mod analysis;
+pub(crate) mod analyzer;
+pub(crate) mod data_loss;
+pub(crate) mod dependents;
+pub(crate) mod idempotence;
+pub(crate) mod input;
+pub(crate) mod named_objects;
+pub(crate) mod new_triggers;
+pub(crate) mod rehearsal;
+pub(crate) mod role;
+pub(crate) mod row_origin;
+pub(crate) mod session_state;
+pub(crate) mod temporary_tables;
+pub(crate) mod texts;
+pub(crate) mod time_zone;
+pub(crate) mod unreplicated_settings;
+pub(crate) mod unreplicated_tables;
+pub(crate) mod wsrep_mode;

@@ -1,0 +1,564 @@
+//! Statements of a migration that change no schema: which of them shape the session of what follows, and which have
+//! no business in a schema change. And settings wherever else they stand: in SET STATEMENT, and in stored programs.
+
+use crate::ddl::Reason;
+use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
+use crate::dml::sets_sequence;
+use crate::sql::{self, Cursor, Dialect, Function, TokenKind};
+
+/// What a statement is to a plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// A schema change: it is judged, and runs by some method.
+    Change,
+    /// It shapes the session in which the statements after it run.
+    Session,
+    /// It changes rows, and runs in its place.
+    Rows,
+    /// It is left out, because nothing would come of it here. Why, in a sentence.
+    LeftOut(&'static str),
+    /// It does not belong here.
+    Foreign(Reason),
+}
+
+/// Session variables that migrations and dumps set, and that touch nothing but the session's own statements.
+const HARMLESS: &[&str] = &[
+    "alter_algorithm",
+    "block_encryption_mode",
+    "bulk_insert_buffer_size",
+    "character_set_client",
+    "character_set_connection",
+    "character_set_results",
+    "check_constraint_checks",
+    "collation_connection",
+    "default_storage_engine",
+    "default_week_format",
+    "div_precision_increment",
+    "explicit_defaults_for_timestamp",
+    "foreign_key_checks",
+    "group_concat_max_len",
+    "innodb_lock_wait_timeout",
+    "innodb_strict_mode",
+    "interactive_timeout",
+    "join_buffer_size",
+    "lc_time_names",
+    "lock_wait_timeout",
+    "long_query_time",
+    "max_error_count",
+    "max_heap_table_size",
+    "max_recursive_iterations",
+    "max_statement_time",
+    "myisam_sort_buffer_size",
+    "names",
+    "net_read_timeout",
+    "net_write_timeout",
+    "note_verbosity",
+    "old_alter_table",
+    "old_mode",
+    "optimizer_switch",
+    "profiling",
+    "read_buffer_size",
+    "read_rnd_buffer_size",
+    "sort_buffer_size",
+    "sql_big_selects",
+    "sql_mode",
+    "sql_notes",
+    "sql_quote_show_create",
+    "sql_safe_updates",
+    "sql_warnings",
+    "storage_engine",
+    "system_versioning_alter_history",
+    "time_zone",
+    "tmp_memory_table_size",
+    "tmp_table_size",
+    "transaction_isolation",
+    "tx_isolation",
+    "unique_checks",
+    "wait_timeout",
+];
+
+/// Variables that decide whether a statement reaches the other nodes.
+const SWITCHES: &[&str] = &["wsrep_desync", "wsrep_on", "wsrep_osu_method"];
+
+/// Maintenance that the server replicates in TOI like DDL, and that a plan may hold.
+const MAINTENANCE: &[Kind] = &[
+    Kind::OptimizeTable,
+    Kind::AnalyzeTable,
+    Kind::RepairTable,
+    Kind::Flush,
+    Kind::InstallPlugin,
+    Kind::UninstallPlugin,
+    Kind::InstallSoname,
+    Kind::UninstallSoname,
+];
+
+/// What a statement is to a plan. `text` is what it was parsed from.
+pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
+    let refused = |why: Option<Reason>| why.map(Part::Foreign);
+    let own = &statement.set_statement;
+    let wrong = for_one_node(text)
+        .or_else(|| several(text, dialect))
+        .or_else(|| objection(own))
+        .or_else(|| read_otherwise(own, text, dialect));
+    if let Some(refusal) = refused(wrong) {
+        return refusal;
+    }
+    match statement.kind.class() {
+        Class::Ddl if statement.body == Body::OwnAccount => Part::Foreign(setting_refused(
+            "It changes the account that runs this plan, which could then no longer log in, or have other privileges. \
+             Name the account that is meant: FOR 'user'@'host'.",
+        )),
+        Class::Ddl => refused(of_program(statement.kind, text, dialect)).unwrap_or(Part::Change),
+        Class::Admin if MAINTENANCE.contains(&statement.kind) => Part::Change,
+        Class::Session => match (&statement.kind, &statement.body) {
+            (Kind::Use, _) => Part::LeftOut("The statements after it are planned with this database."),
+            (Kind::Deallocate, _) => Part::LeftOut("What was prepared is sent as a statement of its own."),
+            (_, Body::Set(assignments))
+                if assignments.iter().all(|one| one.name == "autocommit" && one.scope == Scope::Session) =>
+            {
+                Part::LeftOut("Row changes are committed when they have run, those between BEGIN and COMMIT together.")
+            }
+            (_, Body::Set(assignments)) => {
+                refused(objection(assignments).or_else(|| evaluated(assignments, text, dialect)))
+                    .unwrap_or(Part::Session)
+            }
+            (Kind::Set, _) => Part::Foreign(setting_refused(
+                "This SET may affect schema changes in an unknown way. Leave it out, or write each setting in a SET of \
+                 its own.",
+            )),
+            _ => foreign(statement.kind),
+        },
+        Class::Transaction if statement.kind == Kind::Transaction => of_transaction(text),
+        Class::Transaction if statement.kind != Kind::Xa => Part::LeftOut(
+            "A lock holds on one node only. Where the statements after it rely on it, triggers keep writers out on every node.",
+        ),
+        Class::Dml if statement.kind == Kind::Dml => match text.get(..4) {
+            Some(word) if word.eq_ignore_ascii_case("LOAD") => foreign(statement.kind),
+            _ => Part::Rows,
+        },
+        Class::Query | Class::Dml
+            if matches!(statement.kind, Kind::Query | Kind::Show | Kind::Explain | Kind::Help | Kind::Do) =>
+        {
+            match of_query(text, dialect) {
+                Some(reason) => Part::Foreign(reason),
+                None if sets_sequence(text, dialect) => Part::Rows,
+                None if sets_variables(text, dialect) => refused(only_read(text, dialect)).unwrap_or(Part::Session),
+                None => Part::LeftOut("It only reads, and its result is not shown."),
+            }
+        }
+        _ => foreign(statement.kind),
+    }
+}
+
+fn of_transaction(text: &str) -> Part {
+    let mut words = text.split_whitespace().map(str::to_ascii_uppercase);
+    if words.next().is_some_and(|word| word.starts_with("ROLLBACK")) {
+        return Part::Foreign(Reason::new(
+            "rollback",
+            "It takes back the row changes before it. Leave out these and the ROLLBACK.",
+        ));
+    }
+    Part::LeftOut("Row changes up to COMMIT run as one transaction; schema changes commit by themselves.")
+}
+
+/// `SELECT .. INTO @a`, `SELECT @a := ..`
+fn sets_variables(text: &str, dialect: Dialect) -> bool {
+    let tokens = sql::tokens(text, dialect);
+    let words = Cursor::new(text, dialect, &tokens);
+    tokens.iter().enumerate().any(|(at, token)| {
+        let into = at.checked_sub(1).is_some_and(|before| tokens[before].is_word(text, "INTO"));
+        token.kind == TokenKind::Variable
+            && !token.text(text).starts_with("@@")
+            && (into || words.punct_at(at + 1, b':') && words.punct_at(at + 2, b'='))
+    })
+}
+
+/// Words of a query that an opening parenthesis may follow.
+#[rustfmt::skip]
+const WORDS: &[&str] = &[
+    "all", "and", "any", "as", "between", "by", "distinct", "else", "exists", "from", "having", "in", "join", "like",
+    "not", "on", "or", "over", "select", "then", "union", "using", "values", "when", "where",
+];
+
+/// The same of other statements, and of types.
+#[rustfmt::skip]
+const MORE_WORDS: &[&str] = &[
+    "against", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float", "group",
+    "if", "in", "index", "int", "interval", "is", "key", "limit", "match", "nchar", "numeric", "partition", "regexp",
+    "rlike", "row", "set", "signed", "table", "unsigned", "update", "value", "varbinary", "varchar", "with", "xor",
+];
+
+/// What a text does besides reading: it calls a stored function, takes a lock or a number of a sequence, waits, or writes
+/// a file. `None` where it only reads, so that it can be evaluated for a plan.
+pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
+    let tokens = sql::tokens(text, dialect);
+    let token_at = |at: Option<usize>| tokens.get(at?);
+    let is = |at, words: &[&str]| token_at(at).is_some_and(|token| token.is_any(text, words));
+    let punct = |at, byte| token_at(at).is_some_and(|token| token.is_punct(byte));
+    for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
+        let name = token.unquoted(text, dialect).to_lowercase();
+        let before = at.checked_sub(1);
+        let of_another = punct(before, b'.');
+        // `INSERT INTO d.t (a)` names columns there.
+        let first = if of_another { at.checked_sub(3) } else { before };
+        let calls = punct(Some(at + 1), b'(')
+            && !is(first, &["INTO", "INSERT", "REPLACE", "IGNORE", "AS", "WITH", "RECURSIVE"]);
+        // A name in quotes is never that of a built-in function.
+        let known = !of_another
+            && token.kind == TokenKind::Word
+            && (Function::OneValue.has(&name)
+                || WORDS.contains(&name.as_str())
+                || Function::ReadsOnly.has(&name)
+                || MORE_WORDS.contains(&name.as_str()));
+        if calls && !known {
+            return Some(format!("calls `{name}`"));
+        }
+        if name == "nextval" && of_another || name == "value" && is(before, &["NEXT"]) {
+            return Some("takes a number of a sequence".to_owned());
+        }
+        if name == "update" && is(before, &["FOR"]) || name == "share" && is(before, &["IN"]) {
+            return Some("locks rows".to_owned());
+        }
+        if (name == "outfile" || name == "dumpfile") && is(before, &["INTO"]) {
+            return Some("writes a file".to_owned());
+        }
+    }
+    None
+}
+
+fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
+    let does = beyond_reading(text, dialect)?;
+    let text =
+        format!("It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure, or leave it out.");
+    Some(Reason::new("query-refused", text))
+}
+
+/// Why the values of a SET cannot be evaluated again in each session, or not read by the server as they are read here.
+fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
+    let charset =
+        assignments.iter().filter(|one| matches!(one.name.as_str(), "names" | "character_set_client" | "sql_mode"));
+    for one in charset {
+        if one.value.of(text).to_ascii_uppercase().contains("FROM") {
+            return Some(setting_refused("It may have another value in each session. Write it out."));
+        }
+        let value = one.value.of(text).trim_matches(|char: char| !char.is_ascii_alphanumeric()).to_ascii_lowercase();
+        let value = value.split(|char: char| !char.is_ascii_alphanumeric()).next().unwrap_or_default();
+        if sql::UNSAFE_CHARSETS.contains(&value) {
+            return Some(setting_refused(format!(
+                "Statements are sent as UTF-8, and the server would read them as {value}. Save the file as UTF-8, and write SET NAMES utf8mb4."
+            )));
+        }
+    }
+    only_read(text, dialect)
+}
+
+/// The node that gets a statement runs what such a comment holds, and the other nodes skip it (10.11.19).
+fn for_one_node(text: &str) -> Option<Reason> {
+    sql::is_for_one_node(text).then(|| {
+        Reason::new("several-statements", "It has a comment /*!99997 .. */, which only one node runs. Leave it out.")
+    })
+}
+
+/// Why a query cannot be left out: it keeps what it reads in a file, or calls something that may write.
+fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
+    const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
+    let tokens = sql::tokens(text, dialect);
+    let refuse = |text: String| Some(Reason::new("query-refused", text));
+    // ANALYZE FORMAT=JSON UPDATE ..
+    let verb = tokens.iter().find(|token| token.is_any(text, &["SELECT", "WITH"]) || token.is_any(text, &VERBS));
+    if tokens.first().is_some_and(|first| first.is_word(text, "ANALYZE"))
+        && verb.is_some_and(|verb| verb.is_any(text, &VERBS))
+    {
+        return refuse("ANALYZE runs the statement and changes rows. Leave out the word ANALYZE.".to_owned());
+    }
+    for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
+        if token.is_word(text, "INTO") && !sets_variables(text, dialect) {
+            return refuse("It keeps what it reads in a file on one node. Leave it out.".to_owned());
+        }
+        let calls = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'('));
+        let name = token.unquoted(text, dialect).to_lowercase();
+        let known = Function::OneValue.has(&name) || WORDS.contains(&name.as_str()) || Function::Harmless.has(&name);
+        if calls && !known {
+            return refuse(format!(
+                "It calls `{name}`, which may change rows. Call it in an INSERT or UPDATE, or leave it out."
+            ));
+        }
+    }
+    None
+}
+
+fn setting_refused(text: impl Into<String>) -> Reason {
+    Reason::new("setting-refused", text)
+}
+
+/// A client sends all that stands between two delimiters at once, and a server runs one statement after the other: those
+/// after the first would go unchecked.
+fn several(text: &str, dialect: Dialect) -> Option<Reason> {
+    let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
+    (count > 1).then(|| Reason::new(
+        "several-statements",
+        format!(
+            "{count} statements stand here between two delimiters. End each with the delimiter that is in force, or set it \
+             back to `;` before them."
+        ),
+    ))
+}
+
+/// The first setting that has no place here, and why.
+fn objection(assignments: &[Assignment]) -> Option<Reason> {
+    assignments.iter().find_map(|assignment| {
+        let name = assignment.name.as_str();
+        Some(setting_refused(match assignment.scope {
+            Scope::User => return None,
+            Scope::Global => format!(
+                "SET GLOBAL {name} changes one node only, and for everybody on it; it is not replicated. \
+                 Set it on every node by hand, or in the servers' configuration."
+            ),
+            Scope::Session if HARMLESS.binary_search(&name).is_ok() => return None,
+            Scope::Session if name == "autocommit" => {
+                "Row changes run in transactions of `schema`. Write autocommit in a SET of its own, which is left out."
+                    .to_owned()
+            }
+            Scope::Session if name.starts_with("wsrep_") || name == "sql_log_bin" => format!(
+                "SET {name} decides whether statements reach the other nodes. `schema` sets that itself. Leave it out."
+            ),
+            Scope::Session => {
+                format!("SET {name} may affect schema changes in an unknown way. Leave it out.")
+            }
+        }))
+    })
+}
+
+/// The node that a statement is sent to reads it in the `sql_mode` of the session, the others in that of its SET STATEMENT (seen on
+/// 10.11.19 and 11.8.9: of `DEFAULT "x"` the one made a string, the others an error). The two must read alike.
+fn read_otherwise(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
+    let modes = assignments.iter().filter(|one| one.name == "sql_mode").map(|one| one.value.of(text).trim());
+    let same = |mode: &str| {
+        let plain = mode.strip_prefix(['\'', '"']).and_then(|mode| mode.strip_suffix(['\'', '"']));
+        plain.is_some_and(|mode| dialect.with_sql_mode(mode) == dialect)
+    };
+    let other = modes.into_iter().any(|mode| !same(mode));
+    other.then(|| {
+        setting_refused(
+            "The node that the statement is sent to would read its quotes in another sql_mode than the others. Write SET sql_mode = .. \
+             as a statement of its own before it.",
+        )
+    })
+}
+
+/// Why a stored program must not be made: whoever calls it would write on one node only from then on. Events run by
+/// themselves, and a query that fills a table may call a function.
+fn of_program(kind: Kind, text: &str, dialect: Dialect) -> Option<Reason> {
+    use Kind as K;
+    let is_program = matches!(
+        kind,
+        K::CreateProcedure
+            | K::CreateFunction
+            | K::CreateTrigger
+            | K::CreateEvent
+            | K::AlterEvent
+            | K::CreatePackage
+            | K::CreatePackageBody
+    );
+    let name = if is_program { switch_within(text, dialect)? } else { return None };
+    Some(setting_refused(format!(
+        "Its body sets {name}: what follows it in the session of a caller would stay on one node. Leave that out, or make \
+         it by hand on each node if it is meant for one."
+    )))
+}
+
+/// The first of the [`SWITCHES`] that is set anywhere in a text, or in a text that it quotes, as for EXECUTE IMMEDIATE.
+fn switch_within(text: &str, dialect: Dialect) -> Option<&'static str> {
+    let tokens = sql::tokens(text, dialect);
+    let mut sets = false;
+    for (at, token) in tokens.iter().enumerate() {
+        let value = || token.unquoted(text, dialect);
+        match token.kind {
+            TokenKind::Punct(b';') => sets = false,
+            TokenKind::String => {
+                let found = switch_within(&value(), dialect);
+                if found.is_some() {
+                    return found;
+                }
+            }
+            TokenKind::Word if token.is_word(text, "SET") => sets = true,
+            TokenKind::Word | TokenKind::Quoted | TokenKind::Variable if sets => {
+                let is_set =
+                    matches!(tokens.get(at + 1), Some(next) if matches!(next.kind, TokenKind::Punct(b'=' | b':')));
+                let name = value().to_ascii_lowercase();
+                let name = name.rsplit(['.', '@']).next().unwrap_or_default().trim_matches('`');
+                if let Some(switch) = SWITCHES.iter().find(|switch| is_set && **switch == name) {
+                    return Some(switch);
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
+/// What becomes of limits that a migration sets for its statements.
+pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
+    let sets = |name: &str| assignments.iter().any(|one| one.scope == Scope::Session && one.name == name);
+    let mut limits = Vec::new();
+    if sets("max_statement_time") {
+        limits.push(Reason::new(
+            "time-limit",
+            "max_statement_time counts in RSU: it stops the statement on that node, and the run undoes what was \
+             done. In TOI it is removed: each node has its own clock, and one could stop the statement while the \
+             others finish it.",
+        ));
+    }
+    if sets("lock_wait_timeout") {
+        limits.push(Reason::new("lock-wait", "lock_wait_timeout counts in RSU. In TOI the servers ignore it."));
+    }
+    limits
+}
+
+/// Where the limit of a statement's own SET STATEMENT is lifted: after its last setting, of which the last one counts.
+pub(crate) fn lift_at(statement: &Statement) -> Option<u32> {
+    let limited = statement.set_statement.iter().any(|one| one.name == "max_statement_time");
+    statement.set_statement.last().filter(|_| limited).map(|last| last.value.end)
+}
+
+fn foreign(kind: Kind) -> Part {
+    let text = match kind.class() {
+        Class::Dml => {
+            "A stored program or a file decides what it does, so it is unknown here. Write the statements that it runs \
+             into the migration."
+        }
+        Class::Query => "It only reads; a schema change has no use for it.",
+        Class::Transaction => {
+            "Locks and transactions of a session have no meaning here: each schema change commits by itself, on each node."
+        }
+        Class::Session => "It needs a session of its own that lasts; statements run in separate sessions here.",
+        Class::Admin => "It administers one server and is not a schema change; run it on the node that is meant.",
+        Class::Unknown | Class::Ddl => "What it does is unknown.",
+    };
+    Part::Foreign(Reason::new("not-ddl", text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    fn read(text: &str) -> Part {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        part(&crate::ddl::parse(text, dialect), text, dialect)
+    }
+
+    #[test]
+    fn the_list_can_be_searched() {
+        assert!(HARMLESS.is_sorted());
+    }
+
+    #[test]
+    fn a_setting_is_harmless_only_when_it_is_known_to_be() {
+        for text in [
+            "SET foreign_key_checks = 0",
+            "SET @old_mode_was = @@sql_mode, @@session.sql_mode = ''",
+            "SET NAMES utf8mb4",
+            "/*!40101 SET NAMES 'latin1' COLLATE latin1_bin */",
+            "SET sql_mode = '', CHARACTER SET utf8",
+        ] {
+            assert_eq!(read(text), Part::Session, "{text}");
+        }
+        for text in [
+            "SET GLOBAL foreign_key_checks = 0",
+            "SET @@global.foreign_key_checks = 0",
+            "SET wsrep_on = OFF",
+            "SET wsrep_osu_method := 'RSU'",
+            "SET sql_log_bin = 0",
+            "SET something_new = 1",
+            "SET @@session.wsrep_on = OFF",
+            "SET @@wsrep_on = OFF",
+            "SET @@session . wsrep_on = OFF",
+            "SET @@session.`wsrep_on` = OFF",
+            "SET LOCAL wsrep_on = OFF",
+            "SET SESSION sql_mode = '', wsrep_on = 0",
+            "SET @x = 1, @@wsrep_on := 0",
+            "SET NAMES utf8mb4, wsrep_on = 0",
+            "SET PASSWORD FOR u = PASSWORD('x'), wsrep_on = 0",
+            "SET DEFAULT ROLE r FOR u, wsrep_on = 0",
+            "SET ROLE r",
+            "/*!100000 SET wsrep_on = OFF */",
+            "/*M! SET wsrep_on = OFF */",
+            "BEGIN NOT ATOMIC SET wsrep_on = OFF; DROP TABLE t; END",
+            "EXECUTE IMMEDIATE 'SET wsrep_on = OFF'",
+        ] {
+            assert!(matches!(read(text), Part::Foreign(_)), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_settings_of_one_statement_are_judged_like_those_of_a_session() {
+        for (settings, allowed) in [
+            ("max_statement_time = 60", true),
+            ("max_statement_time = 60, lock_wait_timeout = 5", true),
+            ("sql_mode = ''", true),
+            ("sql_mode = 'STRICT_ALL_TABLES,NO_ZERO_DATE'", true),
+            ("sql_mode = 'ANSI_QUOTES'", false),
+            ("sql_mode = CONCAT(@@sql_mode, ',ORACLE')", false),
+            ("wsrep_on = OFF", false),
+            ("max_statement_time = 60, wsrep_osu_method = 'RSU'", false),
+            ("max_statement_time = 60 FOR SET STATEMENT `wsrep_on` = 0", false),
+            ("something_new = 1", false),
+        ] {
+            for text in [
+                format!("SET STATEMENT {settings} FOR ALTER TABLE t ADD c INT"),
+                format!("/*!100000 SET STATEMENT {settings} FOR */ DROP TABLE t"),
+                format!("/*M!100000 SET STATEMENT {settings} FOR */ CREATE VIEW v AS SELECT 1"),
+            ] {
+                assert_eq!(read(&text) == Part::Change, allowed, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_program_is_made_that_switches_replication_off_for_its_caller() {
+        for (text, allowed) in [
+            ("CREATE PROCEDURE p() SET wsrep_on = OFF", false),
+            ("CREATE PROCEDURE p() BEGIN SET @a = 1, @@session.wsrep_on = 0; DROP TABLE t; END", false),
+            ("CREATE PROCEDURE p() SET STATEMENT wsrep_osu_method = 'RSU' FOR DROP TABLE t", false),
+            ("CREATE FUNCTION f() RETURNS INT BEGIN SET @@session.`wsrep_on` := 0; RETURN 1; END", false),
+            ("CREATE TRIGGER r BEFORE INSERT ON t FOR EACH ROW SET NEW.a = 1, wsrep_on = OFF", false),
+            ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO SET GLOBAL wsrep_desync = ON", false),
+            ("ALTER EVENT e DO SET wsrep_on = OFF", false),
+            ("CREATE PACKAGE BODY k PROCEDURE p() BEGIN SET wsrep_on = 0; END; END", false),
+            ("CREATE PROCEDURE p() EXECUTE IMMEDIATE 'set wsrep_on=0'", false),
+            ("CREATE PROCEDURE p() BEGIN SET @s = CONCAT('SET wsrep_on', '=0', 'SET wsrep_on = 0'); END", false),
+            ("CREATE PROCEDURE p() IF @@wsrep_on = 1 THEN SELECT 'wsrep_on = 1'; END IF", true),
+            ("CREATE PROCEDURE p() BEGIN SET SESSION wsrep_sync_wait = 1; SELECT 1; END", true),
+            ("CREATE TABLE t (a INT COMMENT 'SET wsrep_on = OFF')", true),
+        ] {
+            assert_eq!(read(text) == Part::Change, allowed, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_account_that_runs_the_plan_keeps_its_password_and_its_roles() {
+        for (text, allowed) in [
+            ("SET PASSWORD FOR 'u'@'%' = PASSWORD('x')", true),
+            ("SET PASSWORD = PASSWORD('x')", false),
+            ("SET PASSWORD FOR CURRENT_USER() = PASSWORD('x')", false),
+            ("SET DEFAULT ROLE r FOR u", true),
+            ("SET DEFAULT ROLE r", false),
+        ] {
+            assert_eq!(read(text) == Part::Change, allowed, "{text}");
+        }
+    }
+
+    #[test]
+    fn nothing_hides_behind_another_delimiter() {
+        for (text, allowed) in [
+            ("CREATE TABLE t (a INT); SET wsrep_on = OFF; DROP TABLE s", false),
+            ("SET sql_mode = ''; DROP TABLE s", false),
+            ("DROP PROCEDURE IF EXISTS p; CREATE PROCEDURE p() BEGIN SELECT 1; END", false),
+            ("CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 2; END;", true),
+            ("CREATE TABLE t (a INT COMMENT 'a; b');", true),
+        ] {
+            assert_eq!(matches!(read(text), Part::Change), allowed, "{text}");
+        }
+    }
+}

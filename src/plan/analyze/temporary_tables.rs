@@ -1,0 +1,72 @@
+//! Temporary tables. They live in one session, and a migration has several, on more than one node. So it gets tables like any
+//! other, which go when it ends.
+
+use std::collections::BTreeSet;
+
+use super::analysis::Apart;
+use crate::ddl::ast::{Body, Kind, Statement};
+use crate::ddl::model::{Catalog, Lookup};
+use crate::ddl::{Reason, parse};
+use crate::plan::Draft;
+use crate::plan::facts::TableName;
+use crate::sql::{Dialect, Span, spliced, tokens};
+
+/// Why a temporary table cannot be made as it is written; `None` for all other statements.
+pub(crate) fn in_one_session(tree: &Statement) -> Option<Reason> {
+    let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
+    makes.then(|| Reason::new(
+        "temporary-table",
+        "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
+         table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
+         another name, and leave out TEMPORARY.",
+    ))
+}
+
+/// What runs in the place of statements that make and drop temporary tables. `before` is what is known of the tables before the
+/// first statement.
+pub(crate) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
+    let dialect = before.settings.dialect;
+    let mut found = Apart::new();
+    let mut there: BTreeSet<TableName> = BTreeSet::new();
+    for draft in drafts.iter().filter(|draft| draft.part_of.of == 1) {
+        let tree = parse(&draft.source.sql, dialect);
+        let written = draft.part_of.written;
+        match &tree.body {
+            Body::CreateTable(create) if create.temporary => {
+                let Some(name) = draft.effect.tables.first() else { continue };
+                let is_new =
+                    matches!(before.table(Some(&name.database), &name.table), Lookup::Absent | Lookup::Unknown);
+                let plain = create.partition_by.is_none() && create.foreign_keys.is_empty();
+                if !plain || !is_new && !there.contains(name) {
+                    continue;
+                }
+                // Other engines keep their rows on one node.
+                let engine = create.options.iter().filter(|option| option.name == "engine");
+                let engine = engine.map(|option| (option.span, "ENGINE=InnoDB"));
+                found.insert(written, vec![lasting(&draft.source.sql, dialect, engine)]);
+                there.insert(name.clone());
+            }
+            Body::Drop(drop) if tree.kind == Kind::DropTable => {
+                let ours = draft.effect.tables.iter().filter(|name| there.remove(name)).count();
+                if drop.temporary && ours > 0 {
+                    found.insert(written, vec![lasting(&draft.source.sql, dialect, std::iter::empty())]);
+                }
+            }
+            _ => {}
+        }
+    }
+    if let Some(last) = drafts.last().filter(|_| !there.is_empty()) {
+        let left: Vec<String> = there.iter().map(TableName::quoted).collect();
+        let texts = found.entry(last.part_of.written).or_insert_with(|| vec![last.source.sql.clone()]);
+        texts.push(format!("DROP TABLE IF EXISTS {}", left.join(", ")));
+    }
+    found
+}
+
+/// The statement without TEMPORARY, and with other texts in some places.
+fn lasting<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, &'t str)>) -> String {
+    let word = tokens(sql, dialect).into_iter().find(|token| token.is_word(sql, "TEMPORARY"));
+    let mut places: Vec<(Span, &str)> = word.map(|word| (word.span, "")).into_iter().chain(places).collect();
+    places.sort_by_key(|(span, _)| span.start);
+    spliced(sql, places.into_iter().map(|(span, new)| (span.range(), new))).replacen("  ", " ", 1)
+}

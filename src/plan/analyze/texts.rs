@@ -1,0 +1,211 @@
+//! Texts become drafts: their statements, read and judged, and not yet decided on. `build` decides.
+
+use super::analyzer::Reader;
+use super::input::Input;
+use super::named_objects::routine;
+use crate::ddl::ast::Kind;
+use crate::ddl::model::Catalog;
+use crate::ddl::{Reason, ServerProfile};
+use crate::migration::{Direction, Migration, Run, Runs, Text, Unreadable};
+use crate::plan::{Apart, Draft, Drafts, Named, Part, PartOf, Plan};
+use crate::sql::{self, Position, Source};
+
+/// Texts that are to be planned, and how they are read.
+#[derive(Clone, Copy, Debug)]
+pub struct Drafter<'a> {
+    /// The texts, in order.
+    pub texts: &'a [Text],
+    /// Up or down.
+    pub way: Direction,
+    /// The default database.
+    pub database: Option<&'a str>,
+    /// The server that is to run them.
+    pub profile: &'a ServerProfile,
+}
+
+impl Drafter<'_> {
+    /// Reads the statements with the texts of `instead` in the place of some. Each is judged on `catalog`, which then follows it.
+    ///
+    /// # Errors
+    /// The first place that cannot be planned at all: see [`Migration::each`]; and text that is no SQL.
+    pub fn draft(&self, catalog: &mut Catalog, instead: &Apart) -> Result<Drafts, Unreadable> {
+        let mut reader = Reader::new(catalog, self.profile);
+        let left_out = self.each(instead, |input| reader.statement(input))?;
+        Ok(Drafts { statements: reader.end(), left_out })
+    }
+
+    /// What the texts name. They are parsed for that, and not judged.
+    ///
+    /// # Errors
+    /// As [`Drafter::draft`].
+    pub fn named(&self) -> Result<Named, Unreadable> {
+        let (mut named, mut procedures) = Default::default();
+        self.each(&Apart::new(), |input| Named::add(&mut named, input, &mut procedures))?;
+        Ok(named)
+    }
+
+    /// Hands on each statement that is to run. Returns how many belong to the other way.
+    fn each(&self, instead: &Apart, mut take: impl FnMut(Input<'_>)) -> Result<usize, Unreadable> {
+        let mut written = 0;
+        let mut database = self.database.map(ToOwned::to_owned);
+        let mut left_out = 0;
+        for text in self.texts {
+            let source = Source::new(&text.bytes);
+            let migration = Migration::read(&text.name, source.text(), self.profile.settings.dialect);
+            left_out += migration.each(self.way, &source, |statement| {
+                if crate::ddl::parse(statement.text, statement.dialect).kind == Kind::Unknown {
+                    return Err(no_sql(&text.name, statement));
+                }
+                if let Some(used) = &statement.database {
+                    database = Some(used.to_string());
+                }
+                let as_written = Run { database: database.clone(), ..Run::default() };
+                let left_out = || Some(Part::LeftOut(CHANGES_NOTHING));
+                let runs: Vec<(&Run, Option<Part>)> = match text.runs.get(&statement.offset) {
+                    None => vec![(&as_written, None)],
+                    Some(Runs::Unclear(why)) => {
+                        vec![(&as_written, Some(Part::Foreign(Reason::new("not-followed", why.clone()))))]
+                    }
+                    Some(Runs::Statements(runs)) if runs.is_empty() => vec![(&as_written, left_out())],
+                    Some(Runs::Statements(runs)) => {
+                        runs.iter().map(|run| (run, if run.sql.is_none() { left_out() } else { None })).collect()
+                    }
+                };
+                for (run, known) in runs {
+                    written += 1;
+                    let whole = [run.sql.as_deref().unwrap_or(statement.text).to_owned()];
+                    let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
+                    for (at, part) in parts.iter().enumerate() {
+                        let steps = run.steps.iter().filter(|_| at == 0);
+                        let database = run.database.as_deref().map(|name| statement.dialect.fold(name));
+                        let database = database.as_deref();
+                        take(Input {
+                            file: &text.name,
+                            position: statement.position,
+                            text: part,
+                            dialect: statement.dialect,
+                            database,
+                            known: known.clone().filter(|_| at == 0),
+                            part_of: PartOf { written, number: at + 1, of: parts.len() },
+                            written: Some(statement.text).filter(|written| written != part),
+                            steps: steps.map(|(database, sql)| (database.as_deref(), sql.as_str())).collect(),
+                            routine: (!run.procedures.is_empty())
+                                .then(|| routine(part, statement.dialect, database, &run.procedures))
+                                .flatten(),
+                        });
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(left_out)
+    }
+}
+
+/// The explanation for a call, a block or a prepared text that was followed.
+const CHANGES_NOTHING: &str =
+    "It changes nothing by itself here: no condition in it holds, or others run what it prepares.";
+
+/// The text may be anything, a file of settings with passwords among them, so it is not sent to a server, and only its
+/// first words are quoted.
+fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
+    let begins = sql::first_words(statement.text);
+    let why = match begins.as_str() {
+        "<<<<<<<" | "=======" | ">>>>>>>" => {
+            format!("`{begins}` is a merge conflict mark of git. Resolve it first.")
+        }
+        _ => format!("MariaDB has no statement that begins with `{begins}`."),
+    };
+    Unreadable { file: file.to_owned(), line: statement.position.line, column: statement.position.column, why }
+}
+
+/// Reads the statements of a plan once more, as its texts were read, and judges them on `catalog`, which then follows them.
+pub(crate) fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Draft> {
+    let mut reader = Reader::new(catalog, profile);
+    each_of(plan, profile, |input| reader.statement(input));
+    reader.end()
+}
+
+/// What the statements of a plan name.
+pub(crate) fn named_again(plan: &Plan, profile: &ServerProfile) -> Named {
+    let (mut named, mut procedures) = Default::default();
+    each_of(plan, profile, |input| Named::add(&mut named, input, &mut procedures));
+    named
+}
+
+fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)) {
+    let initial = profile.settings.dialect;
+    let mut dialect = initial;
+    let mut file = None;
+    for planned in &plan.statements {
+        if file.replace(&planned.source.file) != Some(&planned.source.file) {
+            dialect = initial;
+        }
+        let (text, position) = (&planned.source.sql, Position { line: planned.source.line, column: 1 });
+        // What was followed when the plan was made stands in it as its own statements.
+        let followed =
+            planned.idle && matches!(planned.effect.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
+        // Its own step is made anew.
+        let before = match planned.source.steps.split_last() {
+            Some((last, before)) if last.sql == planned.source.sql => before,
+            _ => &planned.source.steps[..],
+        };
+        take(Input {
+            file: &planned.source.file,
+            position,
+            text,
+            dialect,
+            database: planned.source.database.as_deref(),
+            known: followed.then_some(Part::LeftOut(CHANGES_NOTHING)),
+            part_of: PartOf { written: 0, number: 1, of: 1 },
+            written: planned.source.written.as_deref(),
+            steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
+            routine: planned.rows.as_ref().and_then(|rows| rows.routine.clone()),
+        });
+        if planned.effect.kind == Kind::Set {
+            let statement = sql::Statement { text, offset: 0, position, database: None, dialect, unfinished: false };
+            dialect = sql::dialect_after_set(&statement, initial);
+        }
+    }
+}
+
+/// The drafts of some statements, for tests.
+#[cfg(test)]
+pub(crate) fn drafted(
+    sql: impl Into<Vec<u8>>,
+    database: &str,
+    catalog: &mut Catalog,
+    profile: &ServerProfile,
+) -> Vec<Draft> {
+    let texts = [Text::new("-e", sql)];
+    let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some(database), profile };
+    drafter.draft(catalog, &Apart::new()).unwrap().statements
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// A table that was not looked up would be planned as if it did not exist.
+    #[test]
+    fn every_table_of_the_drafts_was_named_before() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        for (sql, expected) in [
+            ("ALTER TABLE a ADD n INT; USE e; RENAME TABLE b TO f.c", "d.a e.b"),
+            ("UPDATE a JOIN e.b USING (id) SET a.n = (SELECT MAX(n) FROM c)", "d.a d.c e.b"),
+            ("CREATE TABLE a AS SELECT * FROM b; ALTER TABLE c EXCHANGE PARTITION p WITH TABLE e", "d.a d.b d.c d.e"),
+            ("CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1; DROP VIEW v", "d.a d.v"),
+            ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
+        ] {
+            let texts = [Text::new("-e", sql)];
+            let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let named = drafter.named().unwrap().tables;
+            assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
+            let drafts = drafted(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();
+            let concerned = drafts.flat_map(|draft| draft.effect.tables.into_iter().chain(draft.mentions));
+            assert_eq!(named, concerned.collect::<BTreeSet<_>>(), "{sql}");
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Statements under a time zone of the migration's own.
+//!
+//! TOI does not carry the zone of a session to the other nodes. A statement that reads the zone before it is replicated, as
+//! `SET STATEMENT time_zone` does, takes it along, but then the zone stays in the applier thread and spoils later statements
+//! of anybody. No other variable stays there (measured on 10.11.19; `tests/live/alike.rs`).
+
+use super::named_objects::read_by;
+use crate::ddl::ast::{Body, CreateSource, DefaultValue, Statement};
+use crate::ddl::model::{Applied, Catalog};
+use crate::ddl::{Alike, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
+use crate::plan::facts::{NodeObservation, nodes_by, on_nodes};
+use crate::sql::{Dialect, quote_name, spliced, tokens};
+
+/// The code of the reason why a statement that depends on a zone of its own does not run in TOI.
+pub(crate) const OWN_TIME_ZONE: &str = "own-time-zone";
+
+/// The pseudo-variable among a node's globals that shows what its zone does to times.
+pub(crate) const UTC_OFFSETS: &str = "utc_offsets";
+
+/// A statement on the tables that the ones before it leave.
+#[derive(Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) tree: &'a Statement,
+    pub(crate) text: &'a str,
+    pub(crate) dialect: Dialect,
+    pub(crate) database: Option<&'a str>,
+    pub(crate) applied: &'a Applied,
+    /// Its work on rows; `None` where its table holds none.
+    pub(crate) moves: Option<Moves>,
+    pub(crate) catalog: &'a Catalog,
+}
+
+/// What the time zone means for a statement.
+#[derive(Debug, Default)]
+pub(crate) struct InZone {
+    /// What of it depends on the zone, whichever that is.
+    pub(crate) uses: Option<ZoneUse>,
+    /// Why it must not be sent in TOI.
+    pub(crate) against: Option<Reason>,
+    /// What does the same and has a method.
+    pub(crate) instead: Option<Alike>,
+}
+
+impl Subject<'_> {
+    /// `session` is the zone that the migration has set, where the servers have another one.
+    pub(crate) fn in_zone(self, session: Option<&str>, servers: &ServerProfile) -> InZone {
+        let uses = zone_use(self.tree, self.applied, self.moves, self.dialect).or_else(|| self.inherited());
+        let mut prefixes = self.tree.set_statement.iter().filter(|one| one.name == "time_zone");
+        let prefix = prefixes.next_back().map(|one| one.value.of(self.text).trim());
+        let own = prefix.map_or(session, |zone| (!servers.is_in_zone(zone)).then_some(zone));
+        let (against, instead) = match (&uses, own) {
+            (Some(uses), Some(zone)) => (Some(depends(uses, zone)), self.defaults_apart()),
+            (None, Some(zone)) if prefix.is_some() => (Some(stays_in_applier(zone)), self.without_prefix()),
+            _ => (None, None),
+        };
+        InZone { uses, against, instead }
+    }
+
+    fn query(self) -> Option<&'static str> {
+        let Body::CreateTable(create) = &self.tree.body else { return None };
+        matches!(create.source, Some(CreateSource::Query(_))).then_some("the query")
+    }
+
+    /// CREATE TABLE .. SELECT takes over the defaults of the columns that it reads, and the other nodes get them as text.
+    fn inherited(self) -> Option<ZoneUse> {
+        let read = read_by(self.tree, self.text, self.database, self.dialect)?;
+        let tables = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
+        let column = tables.flat_map(|table| &table.columns).find(|column| has_fixed_moment(column))?;
+        Some(ZoneUse::of_definition(format!("the default of `{}`", column.name)))
+    }
+
+    /// The statement without a zone that it has no use for. A query may have one.
+    fn without_prefix(self) -> Option<Alike> {
+        if self.query().is_some() {
+            return None;
+        }
+        let others = self.tree.set_statement.iter().filter(|one| one.name != "time_zone");
+        let others: Vec<String> = others.map(|one| format!("{} = {}", one.name, one.value.of(self.text))).collect();
+        let bare = self.tree.span.of(self.text);
+        // The two may stand in different executable comments.
+        if tokens(self.text, self.dialect).first()?.span.start > 0 {
+            return None;
+        }
+        let sql = match others.is_empty() {
+            true => bare.to_owned(),
+            false => format!("SET STATEMENT {} FOR {bare}", others.join(", ")),
+        };
+        Some(Alike { statements: vec![sql], updates: false })
+    }
+
+    /// A new table cannot roll, but its defaults can: it is made with the current time in their place.
+    fn defaults_apart(self) -> Option<Alike> {
+        let Body::CreateTable(create) = &self.tree.body else { return None };
+        if create.source.is_some() || !self.tree.set_statement.is_empty() {
+            return None;
+        }
+        let after = self.applied.after.as_deref()?;
+        let fixed = create.columns.iter().filter_map(|column| match &column.default {
+            Some(DefaultValue::Literal(value)) if has_fixed_moment(after.column(&column.name.value)?) => {
+                Some((quote_name(&column.name.value), value.span))
+            }
+            _ => None,
+        });
+        let fixed: Vec<_> = fixed.collect();
+        if fixed.is_empty() {
+            return None;
+        }
+        let mut statements =
+            vec![spliced(self.text, fixed.iter().map(|(_, span)| (span.range(), "CURRENT_TIMESTAMP")))];
+        // IF NOT EXISTS leaves a table that is there as it is.
+        if !create.if_not_exists || self.applied.before.is_none() {
+            let set =
+                fixed.iter().map(|(name, span)| format!("ALTER COLUMN {name} SET DEFAULT {}", span.of(self.text)));
+            let table = create.table.span().of(self.text);
+            statements.push(format!("ALTER TABLE {table} {}", set.collect::<Vec<_>>().join(", ")));
+        }
+        Some(Alike { statements, updates: false })
+    }
+}
+
+fn depends(uses: &ZoneUse, zone: &str) -> Reason {
+    let text = format!(
+        "The time zone decides {}. TOI does not carry time_zone = {zone} to the other nodes safely, and they would differ. \
+         Run it after SET time_zone = DEFAULT, with its times in the zone of the servers; CONVERT_TZ() in an UPDATE converts \
+         those of rows.",
+        uses.what
+    );
+    Reason::new(OWN_TIME_ZONE, text)
+}
+
+fn stays_in_applier(zone: &str) -> Reason {
+    let text = format!(
+        "SET STATEMENT time_zone = {zone} stays in an applier thread of the other nodes and spoils later statements. Write SET \
+         time_zone = {zone} as a statement of its own before it."
+    );
+    Reason::new("setting-not-replicated", text)
+}
+
+/// Why a statement that depends on the time zone cannot run on these nodes.
+pub(crate) fn zones_differ(uses: &ZoneUse, nodes: &[NodeObservation]) -> Option<Reason> {
+    // Names do not show it: SYSTEM is the zone of each host, and a server keeps the abbreviation that it has started with.
+    let zones = nodes_by(nodes, |facts| facts.global(UTC_OFFSETS).unwrap_or("unknown").to_owned());
+    (zones.len() > 1).then(|| {
+        let text = format!(
+            "The time zone decides {}, and the nodes are in different zones: {}. Give all of them the same \
+             default_time_zone in their configuration, and restart them one by one.",
+            uses.what,
+            on_nodes(&zones)
+        );
+        Reason::new("time-zones-differ", text)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::migration::{Direction, Text};
+    use crate::plan::{Apart, Draft, Drafter, Part};
+
+    const TABLES: &str = "CREATE DATABASE d; USE d; CREATE TABLE t (id INT PRIMARY KEY, dt DATETIME, ts TIMESTAMP NULL DEFAULT \
+                          '2020-01-01 12:00:00', tm TIME); CREATE TABLE g (id INT PRIMARY KEY, ts TIMESTAMP NULL, v DATETIME AS \
+                          (ts) VIRTUAL, day DATE AS (DATE(v)) STORED);";
+
+    /// The schema changes that run on servers in UTC.
+    fn changes(sql: &str) -> Vec<Draft> {
+        let mut profile = ServerProfile::of("10.11.19".parse().unwrap());
+        profile.set("system_time_zone", "UTC");
+        let mut catalog = Catalog::from_dump(TABLES, profile.settings.clone());
+        let texts = [Text::new("-e", sql.to_owned())];
+        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut Apart::new()).unwrap().statements;
+        drafts.into_iter().filter(|draft| draft.part == Part::Change).collect()
+    }
+
+    #[test]
+    fn only_what_depends_on_the_zone_leaves_toi() {
+        for (sql, depends) in [
+            ("ALTER TABLE t MODIFY dt TIMESTAMP NULL", true),
+            ("ALTER TABLE t MODIFY ts VARCHAR(30)", true),
+            ("ALTER TABLE t MODIFY tm DATETIME", true),
+            ("ALTER TABLE t ALTER ts SET DEFAULT '2021-01-01'", true),
+            ("ALTER TABLE t ADD n TIMESTAMP NULL DEFAULT 20210101", true),
+            ("ALTER TABLE t ADD n DATE DEFAULT (CURDATE())", true),
+            ("ALTER TABLE t ADD n INT DEFAULT (HOUR(ts))", true),
+            ("ALTER TABLE t ADD CHECK (ts > '2020-01-01')", true),
+            ("ALTER TABLE g MODIFY id BIGINT", true),
+            ("CREATE TABLE n SELECT * FROM t", true),
+            ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM t", true),
+            (
+                "CREATE TABLE n (ts TIMESTAMP NOT NULL) PARTITION BY RANGE (UNIX_TIMESTAMP(ts)) (PARTITION a VALUES LESS THAN \
+                 (UNIX_TIMESTAMP('2020-01-01')))",
+                true,
+            ),
+            ("ALTER TABLE t MODIFY dt DATETIME(3) COMMENT 'date and time'", false),
+            ("ALTER TABLE t ADD n TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP", false),
+            ("ALTER TABLE t ADD n TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6)", false),
+            ("ALTER TABLE t ADD n DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP", false),
+            ("ALTER TABLE t ADD n TIMESTAMP NOT NULL DEFAULT '0000-00-00 00:00:00', FORCE", false),
+            ("ALTER TABLE g COMMENT 'x'", false),
+            ("CREATE TABLE n (a DATETIME DEFAULT NOW(), b DATETIME DEFAULT '2020-01-01')", false),
+            ("CREATE TABLE n LIKE t", false),
+        ] {
+            let own = changes(&format!("SET time_zone = '+02:00'; {sql}"));
+            assert_eq!(own.iter().any(|draft| draft.methods.stays_here.is_some()), depends, "{sql}");
+            assert!(own.iter().all(|draft| !draft.judgement.execute.contains("time_zone")), "{sql}");
+            for same in ["'+00:00'", "'UTC'", "SYSTEM", "'+02:00'; SET time_zone = DEFAULT"] {
+                let drafts = changes(&format!("SET time_zone = {same}; {sql}"));
+                assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none()), "{same}: {sql}");
+            }
+        }
+    }
+
+    #[test]
+    fn equal_forms_keep_the_zone_out_of_toi() {
+        let sent = |sql: &str| changes(sql).into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>();
+        assert_eq!(sent("SET STATEMENT time_zone = '+02:00' FOR DROP TABLE t"), ["DROP TABLE t"]);
+        assert_eq!(
+            sent("SET STATEMENT lock_wait_timeout=5, time_zone='+02:00' FOR ALTER TABLE t ADD n INT"),
+            ["SET STATEMENT lock_wait_timeout = 5 FOR ALTER TABLE t ADD n INT"]
+        );
+        assert_eq!(
+            sent("SET time_zone = '+02:00'; CREATE TABLE n (a TIMESTAMP NULL DEFAULT '2020-01-01')"),
+            [
+                "CREATE TABLE n (a TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP)",
+                "ALTER TABLE n ALTER COLUMN `a` SET DEFAULT '2020-01-01'"
+            ]
+        );
+        let query = changes("SET STATEMENT time_zone = '+02:00' FOR CREATE TABLE n SELECT CAST(ts AS CHAR) FROM g");
+        assert!(query[0].methods.stays_here.is_some());
+    }
+}

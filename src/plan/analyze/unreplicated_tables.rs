@@ -1,0 +1,176 @@
+//! Tables whose rows Galera does not replicate. A write to one stays on its node, so the nodes may hold different rows.
+
+use std::collections::BTreeSet;
+
+use crate::ddl::ast::{Body, Kind};
+use crate::ddl::model::{Catalog, Table, engine_name};
+use crate::ddl::{Reason, parse};
+use crate::dml::Verb;
+use crate::plan::facts::{NodeFacts, TableName};
+use crate::plan::{Draft, Part};
+use crate::usage::{Known, Program, Reading, Uses, lower, uses};
+use crate::verify::ObjectKind;
+
+/// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
+const SAME_EVERYWHERE: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
+
+/// Longer statements hold the rows of a dump, and call nothing.
+const LONGEST: usize = 100_000;
+
+/// Whether each node keeps rows of its own in a table of this engine.
+pub(crate) fn is_unreplicated(engine: &str) -> bool {
+    !SAME_EVERYWHERE.iter().any(|known| known.eq_ignore_ascii_case(engine))
+}
+
+/// The schema as the statements so far leave it.
+pub(crate) struct SchemaSoFar {
+    catalog: Catalog,
+    programs: Vec<Program>,
+}
+
+impl SchemaSoFar {
+    /// `programs` are the views, triggers and routines of today, where they matter.
+    pub(crate) fn new(before: &Catalog, programs: &[Program]) -> Self {
+        Self { catalog: before.clone(), programs: programs.to_vec() }
+    }
+
+    /// Takes over what a statement changes.
+    pub(crate) fn follow(&mut self, draft: &Draft) {
+        if draft.part != Part::Change && !matches!(draft.effect.kind, Kind::CreateTable | Kind::DropTable) {
+            return;
+        }
+        let (tree, database) = (parse(&draft.source.sql, draft.dialect), draft.source.database.as_deref());
+        self.catalog.apply(&tree, &draft.source.sql, database);
+        // It was judged with the settings of the session.
+        draft.after.iter().for_each(|after| self.catalog.insert(after.clone()));
+        let named = |program: &Program| {
+            let name = lower(&TableName::new(&program.object.database, &program.object.name));
+            draft.effect.names.first().is_some_and(|first| lower(first) == name)
+        };
+        match draft.effect.kind {
+            Kind::DropTrigger => self.programs.retain(|one| one.on.is_none() || !named(one)),
+            Kind::DropTable => {
+                self.programs
+                    .retain(|one| one.on.as_ref().is_none_or(|(table, _)| !draft.effect.tables.contains(table)));
+            }
+            _ => {}
+        }
+        if let Some(made) = Program::made(&tree, &draft.source.sql, database, draft.dialect) {
+            self.programs.retain(|one| one.object != made.object);
+            self.programs.push(made);
+        }
+    }
+
+    /// A table, where the migration names it.
+    pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
+        self.catalog.table(Some(&name.database), &name.table).table().map(AsRef::as_ref)
+    }
+
+    /// The tables that a change of rows writes to: by itself, and through views, triggers and routines.
+    pub(crate) fn written_by(&self, draft: &Draft, known: &Known) -> BTreeSet<TableName> {
+        let mut found: BTreeSet<TableName> = draft.effect.names.iter().cloned().collect();
+        if self.programs.is_empty() {
+            return found;
+        }
+        let reading = Reading { dialect: draft.dialect, database: draft.source.database.as_deref(), known };
+        let mut all =
+            if draft.source.sql.len() > LONGEST { Uses::default() } else { uses(&draft.source.sql, &reading) };
+        if all.written.is_empty() {
+            all.written.extend(draft.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
+        }
+        let mut waiting: Vec<&Program> = self.programs.iter().collect();
+        while let Some(at) = waiting.iter().position(|program| is_run_by(program, &all)) {
+            let program = waiting.swap_remove(at);
+            let mut more = program.uses(known);
+            if program.object.kind == ObjectKind::View {
+                let verbs = all.written.iter().filter(|(table, _)| *table == name_of(program));
+                more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
+            }
+            all.add(more);
+        }
+        let direct: BTreeSet<TableName> = found.iter().map(lower).collect();
+        found.extend(all.written.into_iter().map(|(table, _)| table).filter(|table| !direct.contains(table)));
+        found
+    }
+
+    /// The engine of the table that CREATE TABLE .. SELECT fills; `None` for other statements.
+    pub(crate) fn filled_engine(&self, draft: &Draft) -> Option<String> {
+        let tree = draft.backfill.filled.then(|| parse(&draft.source.sql, draft.dialect))?;
+        let Body::CreateTable(create) = &tree.body else { return None };
+        let written = create.options.iter().rfind(|option| option.name == "engine").map(|option| option.value.as_str());
+        let set = tree.set_statement.iter().rfind(|one| one.name.ends_with("storage_engine"));
+        let set = set.map(|one| one.value.of(&draft.source.sql).trim().trim_matches(['\'', '"']));
+        let engine = written.or(set).map_or_else(|| self.catalog.settings.engine.clone(), engine_name);
+        (!create.temporary).then_some(engine)
+    }
+}
+
+fn name_of(program: &Program) -> TableName {
+    lower(&TableName::new(&program.object.database, &program.object.name))
+}
+
+fn is_run_by(program: &Program, used: &Uses) -> bool {
+    match (&program.on, program.object.kind) {
+        (Some((table, verb)), _) => used.written.contains(&(lower(table), *verb)),
+        (None, ObjectKind::View) => used.written.iter().any(|(table, _)| *table == name_of(program)),
+        (None, _) => used.routines.contains(&name_of(program)),
+    }
+}
+
+/// Why no rows may be written to a table of such an engine. `server` is any node.
+pub(crate) fn not_replicated(table: &TableName, engine: &str, server: &NodeFacts) -> Reason {
+    let mode = format!("REPLICATE_{}", engine.to_ascii_uppercase());
+    let by_text = server.global("wsrep_mode").is_some_and(|modes| modes.split(',').any(|one| one == mode))
+        || mode == "REPLICATE_MYISAM" && server.global("wsrep_replicate_myisam") == Some("ON");
+    // Measured on 10.11.19: inside a transaction the other nodes run such a statement, and its own node fails with 1180.
+    let why = match by_text {
+        true => format!(
+            "With wsrep_mode = {mode} each node runs such a write by itself, outside any transaction, so it cannot run \
+             exactly once."
+        ),
+        false => "Galera does not replicate its rows, so only one node would get them.".to_owned(),
+    };
+    let text = format!(
+        "It writes to {table}, whose engine is {engine}. {why} Create the table with ENGINE=InnoDB, or convert it first: ALTER \
+         TABLE {} ENGINE=InnoDB.",
+        table.quoted()
+    );
+    Reason::new("rows-not-replicated", text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::plan::analyze::texts::drafted;
+
+    /// The tables of other engines than InnoDB that the last statement writes to.
+    fn written(sql: &str) -> Vec<String> {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let dump =
+            "CREATE DATABASE d; USE d; CREATE TABLE i (a INT PRIMARY KEY); CREATE TABLE m (a INT) ENGINE=MyISAM;";
+        let before = Catalog::from_dump(dump, profile.settings.clone());
+        let mut drafts = drafted(sql, "d", &mut before.clone(), &profile);
+        let (last, mut schema) = (drafts.pop().unwrap(), SchemaSoFar::new(&before, &[]));
+        drafts.iter().for_each(|draft| schema.follow(draft));
+        let own = |name: &TableName| schema.table(name).is_some_and(|table| is_unreplicated(&table.options.engine));
+        schema.written_by(&last, &Known::default()).into_iter().filter(own).map(|name| name.table).collect()
+    }
+
+    #[test]
+    fn a_write_is_followed_to_its_tables() {
+        let trigger = "CREATE TRIGGER r AFTER DELETE ON i FOR EACH ROW INSERT INTO m VALUES (OLD.a)";
+        for (sql, expected) in [
+            ("INSERT INTO m VALUES (1)".to_owned(), &["m"][..]),
+            ("INSERT INTO i SELECT a FROM m".to_owned(), &[]),
+            ("ALTER TABLE m ENGINE=InnoDB; DELETE FROM m".to_owned(), &[]),
+            ("ALTER TABLE i ENGINE=Aria; RENAME TABLE i TO j; DELETE FROM j".to_owned(), &["j"]),
+            ("CREATE VIEW v AS SELECT a FROM m; UPDATE v SET a = 1".to_owned(), &["m"]),
+            (format!("{trigger}; DELETE FROM i"), &["m"]),
+            (format!("{trigger}; UPDATE i SET a = 1"), &[]),
+            (format!("{trigger}; DROP TRIGGER r; DELETE FROM i"), &[]),
+        ] {
+            assert_eq!(written(&sql), expected, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! What else would be possible when neither TOI nor RSU is: a copy of the table, or the same goal in steps that are
+//! each safe.
+
+use crate::ddl::ast::{Body, Kind, Operation, Statement};
+use crate::ddl::{Judgement, Moves, Reason};
+use crate::plan::{COPY_TOOL, Draft, Override, Situation, Strategy, TableCopy};
+
+/// New members of an ENUM or SET may stand at the end.
+pub(crate) const APPEND_MEMBERS: &str = "append-members";
+
+/// The alternatives for a statement that is refused. `appended` is the statement with its new members of an ENUM or SET at
+/// the end, `copy` what a copying tool would be asked for.
+pub fn alternatives(
+    statement: &Statement,
+    appended: Option<(String, Judgement)>,
+    copy: Option<&TableCopy>,
+) -> Vec<Reason> {
+    let alter = match &statement.body {
+        Body::AlterTable(alter) => alter,
+        Body::TruncateTable { .. } => return vec![later()],
+        Body::Drop(_) if statement.kind == Kind::DropTable => return vec![later()],
+        _ => return Vec::new(),
+    };
+    let mut found: Vec<Reason> = appended.map(at_the_end).into_iter().collect();
+    let in_steps = alter.operations().filter_map(in_steps).map(|text| Reason::new("expand-and-contract", text));
+    found.extend(in_steps);
+    found.dedup();
+    if let Some(copy) = copy {
+        let accepts: Vec<String> =
+            copy.conditions().into_iter().map(|condition| format!(" --accept {}", condition.code)).collect();
+        found.push(Reason::new(
+            COPY_TOOL,
+            format!(
+                "Copy the table in chunks with triggers. That takes long and slows writes to the table, but causes no \
+                 long stall: --method pt-osc{}",
+                accepts.concat(),
+            ),
+        ));
+    }
+    found
+}
+
+/// Why neither a shadow column nor a table copy runs a change of columns that is refused.
+pub(crate) fn why_not_online(draft: &Draft, situation: &Situation<'_>) -> Vec<Reason> {
+    if situation.wanted != Override::Auto || draft.methods.new_column.is_none() && draft.methods.no_shadow.is_none() {
+        return Vec::new();
+    }
+    let facts = draft.effect.tables.first().and_then(|table| situation.sizes.get(table));
+    let has_triggers = facts.is_some_and(|facts| !facts.triggers.is_empty());
+    let mut found = Vec::new();
+    if situation.policy.allows(Strategy::NewColumn) {
+        let triggers = has_triggers.then(|| "the backfill would run the table's triggers for each row".to_owned());
+        let unguardable = situation.unguardable.get(&draft.index).map(|it| format!("it needs triggers. {}", it.text));
+        let why = draft.methods.no_shadow.clone().or(triggers).or(unguardable);
+        let said = |why: String| format!("A shadow column will not do: {}.", why.trim_end_matches('.'));
+        found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
+    }
+    if situation.policy.allows(Strategy::PtOsc) {
+        let why = match &draft.methods.copy {
+            Some(Err(objections)) => Some(objections.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(" ")),
+            _ if has_triggers => Some("The copy would not have the table's triggers.".to_owned()),
+            _ if facts.is_some_and(|facts| !facts.referred_by.is_empty()) => {
+                Some("Foreign keys refer to the table, and would follow the old one.".to_owned())
+            }
+            _ => None,
+        };
+        found.extend(why.map(|why| Reason::new("no-table-copy", format!("A table copy will not do. {why}"))));
+    }
+    found
+}
+
+/// The stall of a removal is that of its files, whenever it runs and under whatever name the table stands then.
+fn later() -> Reason {
+    let text = "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
+                stalls writes as long as now.";
+    Reason::new("rename-now-remove-later", text)
+}
+
+/// New members after the old ones, where they move no old one's number.
+fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
+    let what = match judgement.moves {
+        Moves::Nothing => "which changes the definition only",
+        _ => "which is cheaper",
+    };
+    let text = format!(
+        "Append the new members at the end instead, {what}: {sql} (Members sort by their place; ORDER BY FIELD(..) or a CASE \
+         gives another order.)"
+    );
+    Reason::new(APPEND_MEMBERS, text)
+}
+
+/// The goal of an operation reached in steps that can each roll or run in TOI.
+fn in_steps(operation: &Operation) -> Option<&'static str> {
+    Some(match operation {
+        Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. } => {
+            "Add a new column at the end with the new definition (metadata only), let the application write both, fill the old \
+             rows in small batches, let it read the new one, then drop the old one."
+        }
+        Operation::AddColumn { position: Some(_), .. } => {
+            "Add the column at the end instead: the order of columns means nothing to an application that names them, and at the \
+             end the change is metadata only."
+        }
+        Operation::ConvertCharset { .. } => {
+            "Convert column by column: add a new column at the end in the new character set, let the application write both, fill \
+             the old rows in small batches, let it read the new one, then drop the old one."
+        }
+        Operation::AddPeriod { .. } | Operation::AddSystemVersioning => {
+            "Create a new table with the final definition, let the application write both, copy the old rows in small batches, \
+             then RENAME TABLE both in one statement."
+        }
+        Operation::DropPrimaryKey { .. } => {
+            "Create a new table with the final key, let the application write both, copy the old rows in small batches, then \
+             RENAME TABLE both in one statement."
+        }
+        _ => return None,
+    })
+}

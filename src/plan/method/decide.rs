@@ -1,0 +1,628 @@
+//! TOI, RSU, or neither: the decision, with every reason kept.
+
+use super::rejected_writes::{self, WRITES_REJECTED};
+use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
+use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
+use crate::reason_code;
+
+/// Where a roll could happen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rolling {
+    /// There is no cluster to ask: the plan assumes one that can roll, and says so.
+    Offline,
+    /// This many nodes are in service now.
+    Nodes(usize),
+}
+
+/// Everything that the decision on one schema change rests on.
+#[derive(Clone, Copy, Debug)]
+pub struct Question<'a> {
+    /// The server changes definitions only and reads no row.
+    pub metadata_only: bool,
+    /// Why the nodes would not do the same with it in TOI.
+    pub stays_here: Option<&'a Reason>,
+    /// What of it depends on the time zone.
+    pub zone_use: Option<&'a ZoneUse>,
+    /// Seconds that the shortest statement costs in TOI, whatever it does.
+    pub shortest: f64,
+    /// Whether old and new schema can live side by side.
+    pub rsu: &'a Compatibility,
+    /// The codes of its conditions that no trigger can keep.
+    pub promises: &'a [String],
+    /// The valid statements that its guards reject.
+    pub rejections: &'a [Rejection],
+    /// Seconds that a roll of it takes.
+    pub roll_seconds: Option<f64>,
+    /// Why no trigger can be made on the table.
+    pub unguardable: Option<&'a Reason>,
+    /// What the rows of today have against it.
+    pub misfits: Option<&'a Reason>,
+    /// New columns can do it, and the table has no triggers.
+    pub new_column: bool,
+    /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
+    pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
+    /// Whether the tool is installed; `None` where it does not take the table as it is.
+    pub copies: Option<bool>,
+    /// What TOI would cost: the stall, and where the figure comes from.
+    pub toi: Estimate,
+    /// By which factor the actual time may exceed the estimate.
+    pub uncertainty: f64,
+    /// The site's limits.
+    pub policy: &'a Policy,
+    /// Where a roll could happen.
+    pub rolling: Rolling,
+    /// What the user asked for.
+    pub wanted: Override,
+    /// The codes that the user accepted.
+    pub accepted: &'a [String],
+}
+
+/// The method, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// How the statement will run.
+    pub method: Method,
+    /// Why.
+    pub reasons: Vec<Reason>,
+    /// Conditions that an override must accept beyond those of the compatibility.
+    pub conditions: Vec<Condition>,
+    /// What else would be possible.
+    pub alternatives: Vec<Reason>,
+    /// The codes that let a refused statement run, where accepting them is all that it takes.
+    pub open: Vec<String>,
+    /// Triggers keep the conditions of the roll.
+    pub guarded: bool,
+}
+
+impl Decision {
+    pub(crate) fn new(method: Method, reasons: Vec<Reason>) -> Self {
+        Self { method, reasons, conditions: Vec::new(), alternatives: Vec::new(), open: Vec::new(), guarded: false }
+    }
+}
+
+/// Accepting this code allows a TOI statement that stalls writes for longer than the policy says.
+pub(crate) const WRITE_STALL: &str = "write-stall";
+/// Accepting this code allows a roll of a statement whose old and new schema cannot live side by side.
+pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
+
+/// The alternative of a statement that only lacks the copying tool.
+pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
+
+/// By how much a statement may be longer than the shortest one and still be as short as it gets: by chance they differ by
+/// more.
+const SHORT: f64 = 1.5;
+
+/// Decides on one schema change.
+pub fn decide(question: &Question) -> Decision {
+    // Both copies define the new table or column in TOI.
+    let own_zone = question.stays_here.filter(|reason| reason.code == OWN_TIME_ZONE);
+    let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
+    let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
+    let question = &Question {
+        new_column: question.new_column && declined.is_none(),
+        copy: question.copy.map(|copy| declined.as_ref().unwrap_or(copy)),
+        ..*question
+    };
+    let toi = toi_verdict(question);
+    let rsu = rsu_verdict(question);
+    match question.wanted {
+        Override::Toi => overridden(question, Method::Toi, toi),
+        Override::Rsu => overridden(question, Method::Rsu, rsu),
+        Override::PtOsc => match question.copy {
+            Some(Ok(copy)) => overridden(question, Method::PtOsc, copy_verdict(copy)),
+            Some(Err(objections)) => no_copy(objections),
+            None => automatic(question, toi, rsu),
+        },
+        Override::Auto => automatic(question, toi, rsu),
+    }
+}
+
+/// Whether one method is acceptable, and what is to be said about it either way.
+struct Suitability {
+    acceptable: bool,
+    reason: Reason,
+    conditions: Vec<Condition>,
+    /// Triggers keep the conditions that are not among these.
+    guarded: bool,
+}
+
+impl Suitability {
+    fn yes(reason: Reason) -> Self {
+        Self { acceptable: true, reason, conditions: Vec::new(), guarded: false }
+    }
+
+    fn no(reason: Reason) -> Self {
+        Self { acceptable: false, ..Self::yes(reason) }
+    }
+
+    fn under(self, conditions: Vec<Condition>) -> Self {
+        Self { conditions, ..self }
+    }
+}
+
+fn toi_verdict(question: &Question) -> Suitability {
+    if let Some(reason) = question.stays_here.filter(|reason| reason.code != ROWS_DIFFER_IN_ROLL) {
+        // No code accepts this away: nodes that differ are what all of this is to prevent.
+        return Suitability::no(reason.clone());
+    }
+    let limit = question.policy.max_stall.as_secs_f64();
+    let Some(stall) = question.toi.stall_seconds else {
+        let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
+                    time.";
+        return Suitability::no(Reason::new("stall-unknown", text)).under(vec![write_stall("an unknown time")]);
+    };
+    let worst = stall * question.uncertainty;
+    // Many partitions, and files that are removed, make long what changes definitions only. What is as short as a TOI
+    // statement gets is none of that, whatever the policy.
+    if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
+        let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
+                    Transactions and SELECTs that use the table at that moment fail with error 1213 and must be retried; \
+                    the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
+        return Suitability::yes(Reason::new("toi-brief", text));
+    }
+    let wait = format!("about {}, at worst {}", seconds(stall), seconds(worst));
+    let allowed = seconds(limit);
+    if worst <= limit {
+        let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
+        return Suitability::yes(Reason::new("stall-within-policy", text));
+    }
+    let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
+    Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
+}
+
+fn write_stall(how_long: &str) -> Condition {
+    Condition {
+        code: WRITE_STALL.to_owned(),
+        text: format!("All writes of the cluster wait for {how_long}, and once sent the statement cannot be stopped."),
+    }
+}
+
+fn rsu_verdict(question: &Question) -> Suitability {
+    if let Rolling::Nodes(nodes) = question.rolling
+        && nodes <= question.policy.min_serving
+    {
+        let text = format!(
+            "A roll takes one node out of service. Only {nodes} serve now, and the policy requires {} to stay.",
+            question.policy.min_serving
+        );
+        // No code accepts this away: the last nodes are never drained.
+        return Suitability::no(Reason::new("too-few-nodes", text));
+    }
+    if let Some(misfits) = question.misfits {
+        // Nor this: the roll would stop after its first node.
+        return Suitability::no(misfits.clone());
+    }
+    let differs = |reason: &&Reason| [ROWS_DIFFER, ROWS_DIFFER_IN_ROLL].contains(&reason.code.as_str());
+    if let Some(reason) = question.stays_here.filter(differs).filter(|_| question.rsu.verdict != Verdict::Unsafe) {
+        return Suitability::no(reason.clone());
+    }
+    match question.rsu.verdict {
+        Verdict::Safe => Suitability::yes(Reason::new(
+            "roll-safe",
+            "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
+             while the others serve.",
+        )),
+        Verdict::Conditional => conditional(question),
+        Verdict::Unsafe => {
+            let mut all = question.rsu.conditions.clone();
+            all.push(Condition {
+                code: ROLL_UNSAFE.to_owned(),
+                text: "While nodes have different schemas, a row written on one node is lost or differs on another. \
+                       The application must not write to the table until every node is changed."
+                    .to_owned(),
+            });
+            let text = "RSU is not safe: replication breaks while nodes have different schemas.";
+            Suitability::no(Reason::new("roll-unsafe", text)).under(all)
+        }
+    }
+}
+
+/// Conditions are kept by triggers where that can be, and else by whoever has accepted them.
+fn conditional(question: &Question) -> Suitability {
+    let guards = question.unguardable.is_none() && question.policy.allows(Strategy::Guards);
+    let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
+    let conditions: Vec<Condition> =
+        question.rsu.conditions.iter().filter(|condition| !kept(condition)).cloned().collect();
+    let open: Vec<&str> = open_codes(&conditions, question.accepted).collect();
+    if !open.is_empty() {
+        let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
+        let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
+        return Suitability::no(Reason::new(reason_code::ROLL_CONDITIONS_OPEN, text)).under(conditions);
+    }
+    if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
+        let text = "RSU is safe under the conditions that you accepted with --accept.";
+        return Suitability::yes(Reason::new("roll-conditions-accepted", text)).under(conditions);
+    }
+    let accepts = |code: &str| question.accepted.iter().any(|accepted| accepted == code);
+    let unasked =
+        |one: &&Rejection| one.is_expected() && !accepts(WRITES_REJECTED) && !one.promise.is_some_and(accepts);
+    if question.rejections.iter().any(|one| unasked(&one)) {
+        let text =
+            rejected_writes::in_words(question.rejections.iter().filter(unasked), question.roll_seconds.map(seconds));
+        let reason = Reason::new(WRITES_REJECTED, format!("RSU would make valid statements fail. {text}"));
+        let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
+        return Suitability::no(reason).under(conditions.into_iter().chain([condition]).collect());
+    }
+    let mut text =
+        "The old and the new schema are compatible while triggers refuse values that fit only one of them. So \
+                    RSU changes one node after the other, out of rotation, while the others serve."
+            .to_owned();
+    if !question.rejections.is_empty() {
+        text = format!(
+            "{text} {}",
+            rejected_writes::in_words(question.rejections.iter(), question.roll_seconds.map(seconds))
+        );
+    }
+    Suitability { guarded: true, ..Suitability::yes(Reason::new("roll-guarded", text)).under(conditions) }
+}
+
+fn copy_verdict(copy: &TableCopy) -> Suitability {
+    let text = "pt-online-schema-change copies the table in chunks while triggers keep the copy up to date. Then one \
+                statement swaps the tables. It takes long and slows every write to the table, but causes no long stall.";
+    Suitability::yes(Reason::new("copied-online", text)).under(copy.conditions())
+}
+
+fn filled_beside() -> Reason {
+    let text = "A hidden column of the new type is filled in small parts while triggers keep it up to date. Then it takes the old column's name. \
+                Only definitions change at once, everywhere.";
+    Reason::new("filled-beside", text)
+}
+
+/// The tool cannot make this change.
+fn no_copy(objections: &[Reason]) -> Decision {
+    let mut reasons = objections.to_vec();
+    reasons.push(Reason::new("method-override", "--method pt-osc was given."));
+    Decision { alternatives: vec![leave_out_method()], ..Decision::new(Method::Refuse, reasons) }
+}
+
+fn leave_out_method() -> Reason {
+    let text = "Leave out --method. Then the plan chooses a method that the policy allows, if there is one.";
+    Reason::new("method-auto", text)
+}
+
+fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
+    conditions.iter().map(|condition| condition.code.as_str()).filter(|code| !accepted.iter().any(|ok| ok == code))
+}
+
+/// The options that accept these codes.
+fn accepting(codes: &[String]) -> String {
+    codes.iter().map(|code| format!("--accept {code}")).collect::<Vec<_>>().join(" ")
+}
+
+/// The answer, unless the policy forbids the way.
+fn permitted(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
+    if !answer.acceptable || question.policy.allows(way) {
+        return answer;
+    }
+    let text = format!("The policy forbids the method `{}` (forbid).", way.name());
+    Suitability::no(Reason::new("way-forbidden", text))
+}
+
+fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
+    let (toi, rsu) = (permitted(question, Strategy::Toi, toi), permitted(question, Strategy::Rsu, rsu));
+    if toi.acceptable {
+        return Decision::new(Method::Toi, vec![toi.reason]);
+    }
+    if rsu.acceptable {
+        let guarded = rsu.guarded;
+        return Decision { guarded, ..Decision::new(Method::Rsu, vec![toi.reason, rsu.reason]) };
+    }
+    if question.new_column && question.policy.allows(Strategy::NewColumn) {
+        return Decision::new(Method::NewColumn, vec![toi.reason, rsu.reason, filled_beside()]);
+    }
+    let (mut alternatives, mut open) = (Vec::new(), Vec::new());
+    if let (Some(Ok(copy)), Some(installed), true) =
+        (question.copy, question.copies, question.policy.allows(Strategy::PtOsc))
+        && open_codes(&copy.conditions(), question.accepted).next().is_none()
+    {
+        if installed {
+            let answer = copy_verdict(copy);
+            let reasons = vec![toi.reason, rsu.reason, answer.reason];
+            return Decision { conditions: answer.conditions, ..Decision::new(Method::PtOsc, reasons) };
+        }
+        let text = "Install Percona Toolkit on this machine (apt-get install percona-toolkit) and run the same command \
+                    again: its pt-online-schema-change copies the table in chunks without a long stall.";
+        alternatives.push(Reason::new(INSTALL_COPY_TOOL, text));
+    }
+    if [WRITES_REJECTED, reason_code::ROLL_CONDITIONS_OPEN].contains(&rsu.reason.code.as_str()) {
+        let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
+        alternatives.push(Reason::new(
+            "accept-conditions",
+            format!("Roll it with RSU once the application meets the conditions: add {}.", accepting(&codes)),
+        ));
+        if question.policy.allows(Strategy::Rsu) {
+            open = codes;
+        }
+    }
+    if !toi.conditions.is_empty() {
+        let price = question.toi.stall_seconds.map_or_else(
+            || "a write stall of unknown length".to_owned(),
+            |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
+        );
+        alternatives.push(Reason::new(
+            "toi-in-a-window",
+            format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
+        ));
+    }
+    Decision { alternatives, open, ..Decision::new(Method::Refuse, vec![toi.reason, rsu.reason]) }
+}
+
+fn overridden(question: &Question, method: Method, answer: Suitability) -> Decision {
+    let open: Vec<String> = open_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
+    let wanted = match method {
+        Method::Rsu => "rsu",
+        Method::PtOsc => "pt-osc",
+        _ => "toi",
+    };
+    let asked = Reason::new("method-override", format!("--method {wanted} was given."));
+    let hopeless = !answer.acceptable && answer.conditions.is_empty();
+    if hopeless || !open.is_empty() {
+        let mut alternatives = Vec::new();
+        if !hopeless {
+            alternatives.push(Reason::new(
+                "accept-conditions",
+                format!("To do it anyway, accept each condition by its code: {}.", accepting(&open)),
+            ));
+        }
+        alternatives.push(leave_out_method());
+        let refused = Decision::new(Method::Refuse, vec![answer.reason, asked]);
+        return Decision { conditions: answer.conditions, alternatives, open, ..refused };
+    }
+    let Suitability { conditions, guarded, .. } = answer;
+    Decision { conditions, guarded, ..Decision::new(method, vec![asked, answer.reason]) }
+}
+
+/// Seconds as a person reads them.
+pub fn seconds(value: f64) -> String {
+    if value < 0.0995 {
+        format!("{:.0} ms", (value * 1000.0).max(1.0))
+    } else if value < 9.95 {
+        format!("{value:.1} s")
+    } else if value < 119.5 {
+        format!("{value:.0} s")
+    } else if value < 7170.0 {
+        format!("{:.0} min", value / 60.0)
+    } else {
+        format!("{:.1} h", value / 3600.0)
+    }
+}
+
+/// Bytes as a person reads them.
+#[allow(clippy::cast_precision_loss, reason = "for reading only")]
+pub fn size(bytes: u64) -> String {
+    let bytes = bytes as f64;
+    if bytes < 1e6 {
+        format!("{:.0} kB", bytes / 1e3)
+    } else if bytes < 1e9 {
+        format!("{:.0} MB", bytes / 1e6)
+    } else {
+        format!("{:.1} GB", bytes / 1e9)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::ddl::Flow;
+
+    fn compatibility(verdict: Verdict, codes: &[&str]) -> Compatibility {
+        let conditions = codes.iter().map(|code| Condition { code: (*code).to_owned(), text: String::new() }).collect();
+        Compatibility { verdict, old_to_new: Flow::Ok, new_to_old: Flow::Ok, conditions }
+    }
+
+    struct Case {
+        metadata_only: bool,
+        max_stall: f64,
+        stall: Option<f64>,
+        rsu: Compatibility,
+        misfits: Option<Reason>,
+        wanted: Override,
+        accepted: &'static [&'static str],
+        nodes: usize,
+        /// Conditions that triggers keep.
+        kept: &'static [&'static str],
+        unguardable: Option<Reason>,
+        forbid: Vec<Strategy>,
+        rejections: Vec<Rejection>,
+    }
+
+    impl Default for Case {
+        fn default() -> Self {
+            Self {
+                metadata_only: false,
+                max_stall: 1.0,
+                stall: Some(10.0),
+                rsu: compatibility(Verdict::Safe, &[]),
+                misfits: None,
+                wanted: Override::Auto,
+                accepted: &[],
+                nodes: 3,
+                kept: &[],
+                unguardable: None,
+                forbid: Vec::new(),
+                rejections: Vec::new(),
+            }
+        }
+    }
+
+    fn check(case: Case, expected: Method, code: &str) -> Vec<String> {
+        let accepted: Vec<String> = case.accepted.iter().map(|code| (*code).to_owned()).collect();
+        let codes = case.rsu.conditions.iter().map(|condition| condition.code.clone());
+        let promises: Vec<String> = codes.filter(|code| !case.kept.contains(&code.as_str())).collect();
+        let max_stall = Duration::from_secs_f64(case.max_stall);
+        let decision = decide(&Question {
+            metadata_only: case.metadata_only,
+            stays_here: None,
+            zone_use: None,
+            rejections: &case.rejections,
+            roll_seconds: Some(30.0),
+            shortest: 0.02,
+            rsu: &case.rsu,
+            promises: &promises,
+            unguardable: case.unguardable.as_ref(),
+            misfits: case.misfits.as_ref(),
+            new_column: false,
+            copy: None,
+            copies: None,
+            toi: Estimate { stall_seconds: case.stall, ..Estimate::default() },
+            uncertainty: 2.0,
+            policy: &Policy { max_stall, forbid: case.forbid, ..Policy::default() },
+            rolling: Rolling::Nodes(case.nodes),
+            wanted: case.wanted,
+            accepted: &accepted,
+        });
+        assert_eq!(decision.method, expected, "{decision:?}");
+        assert!(decision.reasons.iter().any(|reason| reason.code == code), "{decision:?}");
+        assert_eq!(decision.guarded, code == "roll-guarded", "{decision:?}");
+        decision.open
+    }
+
+    #[test]
+    fn metadata_goes_by_toi_whatever_the_compatibility() {
+        let rsu = compatibility(Verdict::Unsafe, &[]);
+        check(Case { metadata_only: true, stall: Some(0.02), rsu, ..Case::default() }, Method::Toi, "toi-brief");
+    }
+
+    #[test]
+    fn definitions_alone_may_stall_too_long() {
+        let rsu = || compatibility(Verdict::Unsafe, &[]);
+        let case = |stall, max_stall| Case {
+            metadata_only: true,
+            stall: Some(stall),
+            max_stall,
+            rsu: rsu(),
+            ..Case::default()
+        };
+        check(case(50.0, 1.0), Method::Refuse, "stall-over-policy");
+        check(case(0.6, 1.0), Method::Refuse, "stall-over-policy");
+        check(case(0.4, 1.0), Method::Toi, "toi-brief");
+        // No policy forbids the shortest statement.
+        check(case(0.02, 0.0), Method::Toi, "toi-brief");
+        check(case(0.2, 0.1), Method::Refuse, "stall-over-policy");
+        check(Case { stall: None, ..case(0.0, 1.0) }, Method::Refuse, "stall-unknown");
+    }
+
+    #[test]
+    fn a_short_stall_goes_by_toi_only_when_twice_the_estimate_still_fits() {
+        check(Case { stall: Some(0.4), ..Case::default() }, Method::Toi, "stall-within-policy");
+        check(Case { stall: Some(0.6), ..Case::default() }, Method::Rsu, "stall-over-policy");
+    }
+
+    #[test]
+    fn an_unknown_size_is_never_cheap() {
+        check(Case { stall: None, ..Case::default() }, Method::Rsu, "stall-unknown");
+    }
+
+    #[test]
+    fn conditions_must_be_accepted_by_name() {
+        let rsu = || compatibility(Verdict::Conditional, &["no-nulls", "no-duplicates"]);
+        let open = check(Case { rsu: rsu(), ..Case::default() }, Method::Refuse, "roll-conditions-open");
+        assert_eq!(open, ["no-nulls", "no-duplicates"]);
+        let half: &[&str] = &["no-nulls"];
+        let open =
+            check(Case { rsu: rsu(), accepted: half, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+        assert_eq!(open, ["no-duplicates"]);
+        let forbid = vec![Strategy::Rsu];
+        let open = check(Case { rsu: rsu(), forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+        assert!(open.is_empty(), "the policy forbids it whatever is accepted");
+        let accepted: &[&str] = &["no-nulls", "no-duplicates"];
+        check(Case { rsu: rsu(), accepted, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
+    }
+
+    #[test]
+    fn triggers_keep_what_nobody_has_to_promise() {
+        let rsu = || compatibility(Verdict::Conditional, &["no-nulls", "single-writer"]);
+        let kept: &[&str] = &["no-nulls"];
+        let both: &[&str] = &["no-nulls", "single-writer"];
+        check(Case { rsu: rsu(), kept: both, ..Case::default() }, Method::Rsu, "roll-guarded");
+        check(Case { rsu: rsu(), kept: both, wanted: Override::Rsu, ..Case::default() }, Method::Rsu, "roll-guarded");
+        // One is left, and can be promised.
+        check(Case { rsu: rsu(), kept, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+        let accepted: &[&str] = &["single-writer"];
+        check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");
+        check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
+        // If the account may not create triggers, consent is still required.
+        let unguardable = Some(Reason::new("no-guards", "The account lacks TRIGGER."));
+        check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+        let forbid = vec![Strategy::Guards];
+        check(Case { rsu: rsu(), kept: both, forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
+    }
+
+    #[test]
+    fn guards_that_reject_what_the_application_sends_need_consent() {
+        use crate::ddl::Writes;
+        let case = |writes, seen: Option<&[&str]>, accepted| {
+            let seen = seen.map(|seen| seen.iter().map(|query| (*query).to_owned()).collect());
+            let rejections = vec![Rejection { parent: None, writes, text: String::new(), promise: None, seen }];
+            let rsu = compatibility(Verdict::Conditional, &["no-duplicates"]);
+            Case { rsu, kept: &["no-duplicates"], rejections, accepted, ..Case::default() }
+        };
+        check(case(Writes::Replacing, None, &[]), Method::Rsu, "roll-guarded");
+        check(case(Writes::Deleting, Some(&[]), &[]), Method::Rsu, "roll-guarded");
+        for (writes, seen) in
+            [(Writes::Replacing, Some(&["REPLACE"][..])), (Writes::Deleting, None), (Writes::Any, Some(&[]))]
+        {
+            assert_eq!(check(case(writes.clone(), seen, &[]), Method::Refuse, WRITES_REJECTED), [WRITES_REJECTED]);
+            check(case(writes, seen, &[WRITES_REJECTED]), Method::Rsu, "roll-guarded");
+        }
+    }
+
+    #[test]
+    fn a_way_that_the_policy_forbids_is_not_taken() {
+        check(Case { forbid: vec![Strategy::Rsu], ..Case::default() }, Method::Refuse, "way-forbidden");
+        check(Case { forbid: vec![Strategy::Toi], stall: Some(0.1), ..Case::default() }, Method::Rsu, "way-forbidden");
+    }
+
+    #[test]
+    fn no_word_accepts_away_what_the_rows_have_against_a_roll() {
+        let rsu = || compatibility(Verdict::Conditional, &["ascii-only"]);
+        let misfits = || Some(Reason::new("rows-misfit", ""));
+        let accepted: &[&str] = &["ascii-only"];
+        for wanted in [Override::Auto, Override::Rsu] {
+            check(Case { rsu: rsu(), wanted, accepted, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
+            let case = Case { rsu: rsu(), misfits: misfits(), wanted, accepted, ..Case::default() };
+            check(case, Method::Refuse, "rows-misfit");
+        }
+        // In TOI nothing has to cross.
+        let accepted: &[&str] = &[WRITE_STALL];
+        let case = Case { rsu: rsu(), misfits: misfits(), wanted: Override::Toi, accepted, ..Case::default() };
+        check(case, Method::Toi, "method-override");
+    }
+
+    #[test]
+    fn the_last_serving_nodes_are_never_drained_whatever_was_accepted() {
+        check(Case { nodes: 2, ..Case::default() }, Method::Refuse, "too-few-nodes");
+        let accepted: &[&str] = &[ROLL_UNSAFE];
+        check(Case { nodes: 2, wanted: Override::Rsu, accepted, ..Case::default() }, Method::Refuse, "too-few-nodes");
+    }
+
+    #[test]
+    fn an_override_needs_each_condition_that_was_printed() {
+        check(Case { wanted: Override::Toi, ..Case::default() }, Method::Refuse, "stall-over-policy");
+        check(
+            Case { wanted: Override::Toi, accepted: &[WRITE_STALL], ..Case::default() },
+            Method::Toi,
+            "method-override",
+        );
+        let rsu = || compatibility(Verdict::Unsafe, &["no-orphans"]);
+        check(
+            Case { wanted: Override::Rsu, rsu: rsu(), accepted: &[ROLL_UNSAFE], ..Case::default() },
+            Method::Refuse,
+            "roll-unsafe",
+        );
+        let accepted: &[&str] = &[ROLL_UNSAFE, "no-orphans"];
+        check(Case { wanted: Override::Rsu, rsu: rsu(), accepted, ..Case::default() }, Method::Rsu, "method-override");
+    }
+
+    #[test]
+    fn seconds_read_like_a_person_says_them() {
+        for (value, expected) in
+            [(0.02, "20 ms"), (0.0, "1 ms"), (1.0, "1.0 s"), (12.6, "13 s"), (600.0, "10 min"), (9000.0, "2.5 h")]
+        {
+            assert_eq!(seconds(value), expected);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The triggers that keep the conditions of a roll: their text and their names.
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+
+use crate::ddl::{Guard, Reason, parse};
+use crate::plan::check::lacks;
+use crate::plan::facts::{NodeFacts, TableName};
+use crate::plan::{GuardObject, TableGuards, needs};
+use crate::sql::{Dialect, quote_name as quote};
+
+/// What the names of all triggers begin with that a roll makes. They are no part of anybody's schema.
+pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
+
+/// Why triggers do not see all rows.
+pub(crate) const PASSED_BY: &str = "a node replicates from another server and runs no triggers for these rows. Stop that replication during the \
+                                    change, or set slave_run_triggers_for_rbr = YES there";
+
+impl TableGuards {
+    /// What these guards need; `None` when there is nothing to guard. `home` is the database for tables of the run's own.
+    pub fn of(table: &TableName, guards: &[Guard], home: &str) -> Option<Self> {
+        if guards.is_empty() {
+            return None;
+        }
+        let digest = Sha256::digest(table.to_string());
+        let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let mut tables = Vec::new();
+        // In the order in which they are made: what lets a valid row pass comes before what would reject it.
+        let mut bodies: BTreeMap<(bool, bool, bool, TableName, &'static str), String> = BTreeMap::new();
+        for guard in guards {
+            let name = format!("{GUARD_PREFIX}{digest}_{}", tables.len() + 1);
+            let full = format!("{}.{}", quote(home), quote(&name));
+            for piece in guard.pieces(&full) {
+                let is_own = piece.parent.is_none();
+                let on = piece.parent.map_or_else(
+                    || table.clone(),
+                    |(database, name)| TableName::new(database.unwrap_or_else(|| table.database.clone()), name),
+                );
+                let body = bodies
+                    .entry((piece.local, !is_own, piece.moment.starts_with("AFTER"), on, piece.moment))
+                    .or_default();
+                *body = format!("{body} {}", piece.sql);
+            }
+            if let Some(columns) = guard.table() {
+                let create = format!("CREATE OR REPLACE TABLE {full} ({columns}) ENGINE=InnoDB");
+                tables.push(GuardObject { database: home.to_owned(), name, create });
+            }
+        }
+        let (mut triggers, mut local) = (Vec::new(), Vec::new());
+        for (number, ((of_changed, _, _, on, moment), body)) in bodies.into_iter().enumerate() {
+            let name = format!("{GUARD_PREFIX}{digest}_{}", number + 1);
+            // A new trigger runs after those that are there, and sees what they have made of the row.
+            let create = format!(
+                "CREATE OR REPLACE TRIGGER {}.{} {moment} ON {}.{} FOR EACH ROW BEGIN{body} END",
+                quote(&on.database),
+                quote(&name),
+                quote(&on.database),
+                quote(&on.table),
+            );
+            let list = if of_changed { &mut local } else { &mut triggers };
+            list.push(GuardObject { database: on.database, name, create });
+        }
+        Some(Self { table: table.clone(), tables, triggers, local })
+    }
+
+    /// Why the account that asked cannot make triggers on a table.
+    pub(crate) fn objection(table: &TableName, facts: &NodeFacts) -> Option<Reason> {
+        let sql = format!(
+            "CREATE TRIGGER {0}.`t` BEFORE INSERT ON {0}.{1} FOR EACH ROW BEGIN END",
+            quote(&table.database),
+            quote(&table.table)
+        );
+        let reason = |text: String| Reason::new("no-guards", text);
+        if facts.passes_triggers_by() {
+            return Some(reason(format!("Triggers cannot guarantee them: {PASSED_BY}.")));
+        }
+        let dialect = Dialect::new(facts.version);
+        let lacking = needs(&parse(&sql, dialect), &sql, dialect, None).iter().find_map(|need| lacks(facts, need))?;
+        Some(reason(format!("Triggers could guarantee them, but the account lacks {lacking}.")))
+    }
+}

@@ -1,0 +1,9 @@
+//! The choice between TOI, RSU, a shadow column and pt-osc, what each of them needs, and the passes.
+
+pub(crate) mod alternatives;
+pub(crate) mod decide;
+pub(crate) mod guard_triggers;
+pub(crate) mod passes;
+pub(crate) mod pt_osc;
+pub(crate) mod rejected_writes;
+pub(crate) mod shadow_column;

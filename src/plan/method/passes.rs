@@ -1,0 +1,62 @@
+//! Which statements run together: a drain is the most expensive part of a small roll, so neighbours share one.
+
+use crate::ddl::Verdict;
+use crate::plan::{Level, Method, Pass, PlannedStatement};
+
+/// Groups the statements of a plan in which nothing is refused.
+///
+/// Statements that touch nothing (`SET`, `USE`) belong to no pass. TOI statements run one by one. Neighbouring RSU
+/// statements share one roll: while it lasts, a node that is done holds the schema after the last of them and the
+/// others the schema before the first, so two statements may share a roll when they concern different tables, or
+/// when both are safe whatever the rows are.
+pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) -> Vec<Pass> {
+    let mut passes: Vec<Pass> = Vec::new();
+    let mut rolling: Vec<&PlannedStatement> = Vec::new();
+    for statement in statements {
+        // A query or a condition sees what the statements before it have left, so these are complete by then.
+        if statement.source.steps.iter().any(|step| !step.constant) {
+            rolling.clear();
+        }
+        if !statement.touches_cluster() {
+            continue;
+        }
+        // A transaction is one pass, which is there as a whole or not at all.
+        let unit = statement.rows.as_ref().map(|rows| rows.unit);
+        let same = |pass: &&mut Pass| pass.method == Method::Rows && pass.statements.first().copied() == unit;
+        if let Some(pass) = passes.last_mut().filter(same) {
+            pass.statements.push(statement.index);
+            continue;
+        }
+        if statement.method == Method::Rsu && !rolling.is_empty() && rolling.iter().all(|one| share(one, statement)) {
+            rolling.push(statement);
+            if let Some(pass) = passes.last_mut() {
+                pass.statements.push(statement.index);
+            }
+            continue;
+        }
+        rolling.clear();
+        if statement.method == Method::Rsu {
+            rolling.push(statement);
+        }
+        passes.push(Pass { method: statement.method, statements: vec![statement.index] });
+    }
+    passes
+}
+
+fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
+    let apart = match (&one.effect.object, &other.effect.object) {
+        (Some(one), Some(other)) => !one.eq_ignore_ascii_case(other),
+        // An object that is not known may be any.
+        _ => false,
+    };
+    let safe = |statement: &PlannedStatement| statement.rsu.verdict == Verdict::Safe;
+    // A conversion window is opened for the shortest time that does, so such a statement rolls alone.
+    let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
+    // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.
+    let refers = |child: &PlannedStatement, parent: &PlannedStatement| {
+        let mut rights = child.effect.needs.iter().flat_map(|need| &need.any);
+        child.guards.is_some()
+            && rights.any(|right| parent.table().is_some_and(|table| right.on == Level::Table(table)))
+    };
+    windowless && !refers(other, one) && (apart || (safe(one) && safe(other)))
+}

@@ -1,0 +1,71 @@
+//! Columns that get another type beside the old ones, on all nodes at once: what a run needs for it.
+
+use super::pt_osc::{irregular_values, time_zone};
+use crate::ddl::ast::Statement;
+use crate::ddl::model::{Applied, Table};
+use crate::ddl::{Guard, NEW_COLUMN_PREFIX, NewColumns, ServerProfile, Shadowed, new_columns};
+use crate::dml::{change, parts};
+use crate::plan::facts::TableName;
+use crate::plan::row_checks::rows_with;
+use crate::plan::{ColumnChange, LateCheck, TableGuards};
+use crate::sql::may_hold_secret;
+
+impl ColumnChange {
+    /// What changes the columns of a statement so, or why shadow columns will not do, as a part of a sentence. `None` where the
+    /// statement redefines no column. `session` holds the SET statements in force. `triggered`: the migration has made a trigger.
+    pub fn of(
+        statement: &Statement,
+        text: &str,
+        session: &[String],
+        applied: &Applied,
+        profile: &ServerProfile,
+        triggered: bool,
+    ) -> Option<Result<Self, String>> {
+        let (found, before) = (new_columns(statement, applied, profile)?, applied.before.as_deref()?);
+        Some(if may_hold_secret(text) {
+            Err("the statement may hold a secret, and its texts would be in the journal".to_owned())
+        } else if triggered {
+            Err("the migration has made a trigger, which the backfill might run for each row".to_owned())
+        } else {
+            let zone = time_zone(statement, text, session, profile.settings.dialect);
+            found.and_then(|found| Self::by(found, before, profile, zone))
+        })
+    }
+
+    fn by(found: NewColumns, before: &Table, profile: &ServerProfile, zone: Option<String>) -> Result<Self, String> {
+        let NewColumns { columns, add, fill, stale, swap, drop } = found;
+        let unread = || "its statements could not be read".to_owned();
+        let table = TableName::new(before.database.as_deref().ok_or_else(unread)?, &before.name);
+        let dialect = profile.settings.dialect;
+        // Whatever it computes, the backfill writes hidden columns from the same row.
+        let shape = change(&format!("UPDATE {} SET {NEW_COLUMN_PREFIX}1 = NULL", table.quoted()), dialect);
+        let parts = parts(&shape.ok_or_else(unread)?, &fill, dialect, table.clone(), before)
+            .map_err(|why| format!("the backfill cannot run in parts: {why}"))?;
+        let in_step = |it: &Shadowed| -> Result<Guard, &str> {
+            let (column, part) = (it.hidden.clone(), it.assigned.clone());
+            if !it.zoned {
+                return Ok(Guard::Keep { column, part });
+            }
+            let zone = zone
+                .as_ref()
+                .ok_or("its triggers cannot know a time zone that comes from a variable. SET it as a text")?;
+            Ok(Guard::KeepInZone { column, part, zone: zone.clone() })
+        };
+        let guards: Vec<Guard> = columns.iter().map(in_step).collect::<Result<_, _>>()?;
+        // They write to no table of the run's own.
+        let triggers = TableGuards::of(&table, &guards, "").ok_or_else(unread)?.triggers;
+        let irregular: Vec<LateCheck> = columns
+            .iter()
+            .filter_map(|it| Some(rows_with(before, &it.name, irregular_values(&it.name), it.irregular.as_ref()?)))
+            .collect();
+        let Shadowed { name: column, hidden, .. } = columns.into_iter().next().ok_or_else(unread)?;
+        let what = "rows whose shadow column does not hold what ALTER TABLE would store".to_owned();
+        let proof = Some(rows_with(before, &column, what, &stale));
+        Ok(Self { table, column, hidden, add, triggers, fill, parts, swap, drop, irregular, proof })
+    }
+
+    /// Everything that is sent, in order, but for the triggers.
+    pub fn texts(&self) -> String {
+        [&*self.add, &*self.fill, &*self.swap, &*self.drop].join("; ")
+    }
+}

@@ -1,0 +1,57 @@
+//! CREATE TABLE .. SELECT. Galera sends it as one write set, whatever its size, so it becomes an empty table and an INSERT.
+
+use crate::ddl::ast::{Body, CreateSource, CreateTable, Statement};
+use crate::ddl::{Alike, Reason};
+use crate::sql::{Dialect, Span, Token, find_outside, tokens};
+
+/// The table and its query.
+fn filled(tree: &Statement) -> Option<(&CreateTable, Span)> {
+    let Body::CreateTable(create) = &tree.body else { return None };
+    let Some(CreateSource::Query(query)) = &create.source else { return None };
+    Some((create, *query))
+}
+
+/// The IGNORE or REPLACE before the query.
+fn on_duplicates(text: &str, query: Span, dialect: Dialect) -> Option<Token> {
+    let before = tokens(text, dialect).into_iter().take_while(|token| token.span.start < query.start);
+    before.filter(|token| !token.is_word(text, "AS")).last().filter(|token| token.is_any(text, &["IGNORE", "REPLACE"]))
+}
+
+/// The two statements; `None` where the table has columns of its own, and the query gives other ones.
+pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<Alike> {
+    /// No LIMIT may follow these.
+    const ENDS: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
+    let (create, query) = filled(tree)?;
+    let asked = query.of(text);
+    let open = find_outside(&tokens(asked, dialect), |token| token.is_any(asked, &ENDS)).is_some();
+    if open || !create.columns.is_empty() || create.if_not_exists || asked.starts_with('(') {
+        return None;
+    }
+    let (head, verb) = match on_duplicates(text, query, dialect) {
+        Some(word) if word.is_word(text, "IGNORE") => (word.span.start, "INSERT IGNORE"),
+        Some(word) => (word.span.start, "REPLACE"),
+        None => (query.start, "INSERT"),
+    };
+    let (head, table) = (&text[..head as usize], create.table.span().of(text));
+    Some(Alike {
+        statements: vec![format!("{head}{asked} LIMIT 0"), format!("{verb} INTO {table} {asked}")],
+        updates: false,
+    })
+}
+
+/// Why the statement must not be sent as it is: the node that replicates it with a duplicate row is voted out (10.11.19).
+pub(crate) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
+    let word = on_duplicates(text, filled(tree)?.1, dialect)?.text(text);
+    let text = format!(
+        "CREATE TABLE .. {word} SELECT can cost the cluster a node. Create the table first, and fill it by INSERT IGNORE or REPLACE."
+    );
+    Some(Reason::new("rows-differ", text))
+}
+
+/// Whether a CREATE TABLE .. SELECT may bring rows with it; `None` for other statements.
+pub(crate) fn filled_with_rows(sql: &str, dialect: Dialect) -> Option<bool> {
+    filled(&crate::ddl::parse(sql, dialect))?;
+    Some(
+        !matches!(tokens(sql, dialect).as_slice(), [.., limit, rows] if limit.is_word(sql, "LIMIT") && rows.text(sql) == "0"),
+    )
+}

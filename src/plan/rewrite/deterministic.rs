@@ -1,0 +1,207 @@
+//! Statements that would leave the nodes with different rows become statements that give all of them the same.
+
+use std::collections::BTreeMap;
+
+use crate::ddl::model::Catalog;
+use crate::ddl::{Reason, Verdict};
+use crate::migration::Unreadable;
+use crate::plan::analyze::analysis::Apart;
+use crate::plan::analyze::temporary_tables;
+use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{Draft, Drafter, Drafts};
+
+impl Drafter<'_> {
+    /// Reads the texts with `instead` in the place of some statements, and with what gives all nodes the same rows in the place of
+    /// others. `instead` has both afterwards. `sizes` is what the nodes say of the tables.
+    ///
+    /// # Errors
+    /// As [`Drafter::draft`].
+    pub(crate) fn draft_alike(
+        &self,
+        catalog: &mut Catalog,
+        sizes: &BTreeMap<TableName, TableFacts>,
+        instead: &mut Apart,
+    ) -> Result<Drafts, Unreadable> {
+        let fresh = catalog.clone();
+        let mut whole = self.draft(catalog, instead)?;
+        let lasting = temporary_tables::instead(&whole.statements, &fresh);
+        if !lasting.is_empty() {
+            instead.extend(lasting);
+            *catalog = fresh.clone();
+            whole = self.draft(catalog, instead)?;
+        }
+        let alone = whole.statements.iter().filter(|draft| draft.part_of.of == 1 && draft.fits());
+        let alone = alone.filter(|draft| !runs_triggers(draft, sizes));
+        let found: Apart =
+            alone.filter_map(|draft| Some((draft.part_of.written, draft.methods.alike.clone()?.statements))).collect();
+        if found.is_empty() {
+            return Ok(whole);
+        }
+        let mut all = instead.clone();
+        all.extend(found.clone());
+        let mut after = fresh.clone();
+        let parts = self.draft(&mut after, &all)?;
+        let fails = |draft: &&Draft| {
+            let ours = found.contains_key(&draft.part_of.written);
+            // What needs a zone of its own can still roll.
+            let stays = |why: &Reason| {
+                why.code != OWN_TIME_ZONE || draft.methods.rolling.compatibility.verdict == Verdict::Unsafe
+            };
+            ours && (!draft.fits()
+                || draft.methods.stays_here.as_ref().is_some_and(stays)
+                || !ends_alike(draft, &after, catalog))
+        };
+        let failed: Vec<usize> = parts.statements.iter().filter(fails).map(|draft| draft.part_of.written).collect();
+        all.retain(|written, _| !failed.contains(written));
+        *instead = all;
+        if failed.is_empty() {
+            *catalog = after;
+            return Ok(parts);
+        }
+        *catalog = fresh;
+        self.draft(catalog, instead)
+    }
+}
+
+/// Whether what stands for a statement would run triggers, which ALTER TABLE does not.
+pub(crate) fn runs_triggers(draft: &Draft, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
+    draft.methods.alike.as_ref().is_some_and(|alike| alike.updates) && draft.has_triggers(sizes)
+}
+
+/// Whether the table of a statement is the same in the end, whichever way was taken.
+pub(crate) fn ends_alike(draft: &Draft, parts: &Catalog, whole: &Catalog) -> bool {
+    let end = |catalog: &Catalog| {
+        let name = draft.effect.tables.first()?;
+        catalog.table(Some(&name.database), &name.table).table().cloned()
+    };
+    match (end(parts), end(whole)) {
+        (Some(parts), Some(whole)) => parts.same_definition(&whole),
+        // What a query makes is only known to a server.
+        (None, None) => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::migration::{Direction, Text};
+
+    /// What runs in the place of an ALTER TABLE.
+    fn instead(table: &str, clauses: &str) -> Vec<String> {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let dump = format!(
+            "CREATE DATABASE d; USE d; CREATE TABLE t ({table}) ENGINE=InnoDB; CREATE SEQUENCE s INCREMENT BY 0;"
+        );
+        let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
+        let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
+        let mut apart = Apart::new();
+        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut apart).unwrap();
+        assert!(apart.is_empty() || drafts.statements.iter().all(|draft| draft.methods.stays_here.is_none()));
+        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
+    }
+
+    #[test]
+    fn what_all_nodes_compute_alike_stays_as_it_is() {
+        for clauses in [
+            "ADD a DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP",
+            "ADD a DATETIME DEFAULT NOW(6)",
+            "ADD a DATE DEFAULT (CURRENT_DATE)",
+            "ADD a INT DEFAULT (id + 1)",
+            "ADD a INT AUTO_INCREMENT UNIQUE",
+            "ALTER COLUMN n SET DEFAULT (RAND())",
+        ] {
+            assert_eq!(
+                instead("id INT PRIMARY KEY, n DOUBLE", clauses),
+                [format!("ALTER TABLE t {clauses}")],
+                "{clauses}"
+            );
+        }
+    }
+
+    #[test]
+    fn temporary_tables_last_as_long_as_the_migration() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::from_dump(
+            "CREATE DATABASE d; USE d; CREATE TABLE t (id INT PRIMARY KEY);",
+            profile.settings.clone(),
+        );
+        let mut run = |sql: &str| {
+            let texts = [Text::new("-e", sql.to_owned())];
+            let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let drafts = drafter.draft_alike(&mut catalog.clone(), &BTreeMap::new(), &mut Apart::new());
+            let drafts = drafts.unwrap().statements;
+            assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none() && draft.fits()), "{drafts:#?}");
+            catalog.default_database = None;
+            drafts.into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            run("CREATE TEMPORARY TABLE a ENGINE=MEMORY AS SELECT id FROM t; DROP TEMPORARY TABLE a;"),
+            [
+                "CREATE TABLE a ENGINE=InnoDB AS SELECT id FROM t LIMIT 0",
+                "INSERT INTO a SELECT id FROM t",
+                "DROP TABLE a"
+            ]
+        );
+        assert_eq!(
+            run("CREATE TEMPORARY TABLE a (id INT); DELETE FROM t WHERE id IN (SELECT id FROM a);"),
+            ["CREATE TABLE a (id INT)", "DELETE FROM t WHERE id IN (SELECT id FROM a)", "DROP TABLE IF EXISTS `d`.`a`"]
+        );
+    }
+
+    #[test]
+    fn a_moment_comes_in_whole_seconds_first() {
+        assert_eq!(
+            instead(
+                "id INT PRIMARY KEY",
+                "ADD COLUMN made DATETIME(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6) FIRST, ADD b INT"
+            ),
+            [
+                "ALTER TABLE t ADD COLUMN made DATETIME(6) NOT NULL DEFAULT (NOW() + INTERVAL 0 SECOND) ON UPDATE CURRENT_TIMESTAMP(6) FIRST, ADD b INT",
+                "ALTER TABLE `d`.`t` MODIFY COLUMN `made` datetime(6) NOT NULL DEFAULT current_timestamp(6) ON UPDATE current_timestamp(6)",
+            ]
+        );
+    }
+
+    #[test]
+    fn one_node_computes_what_differs_from_row_to_row() {
+        assert_eq!(
+            instead(
+                "id INT PRIMARY KEY, seen TIMESTAMP NOT NULL DEFAULT NOW() ON UPDATE NOW()",
+                "ADD COLUMN u UUID NOT NULL DEFAULT (UUID()), ADD b INT"
+            ),
+            [
+                "ALTER TABLE t ADD COLUMN u UUID NULL DEFAULT (NULL), ADD b INT",
+                "ALTER TABLE `d`.`t` MODIFY COLUMN `u` uuid DEFAULT (UUID())",
+                "UPDATE `d`.`t` SET `u` = DEFAULT, `seen` = `seen` WHERE `u` IS NULL",
+                "ALTER TABLE `d`.`t` MODIFY COLUMN `u` uuid NOT NULL DEFAULT (UUID())",
+            ]
+        );
+    }
+
+    #[test]
+    fn a_time_in_the_place_of_null_comes_from_one_node() {
+        assert_eq!(
+            instead("id INT PRIMARY KEY, at TIMESTAMP(3) NULL", "MODIFY at TIMESTAMP(3) NOT NULL DEFAULT NOW(3)"),
+            [
+                "UPDATE `d`.`t` SET `at` = CURRENT_TIMESTAMP(3) WHERE `at` IS NULL",
+                "ALTER TABLE t MODIFY at TIMESTAMP(3) NOT NULL DEFAULT NOW(3)",
+            ]
+        );
+    }
+
+    #[test]
+    fn rows_without_a_key_are_numbered_in_an_order_that_all_nodes_have() {
+        assert_eq!(
+            instead("n INT, name VARCHAR(20)", "ADD COLUMN id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY FIRST"),
+            [
+                "ALTER TABLE `d`.`t` ADD COLUMN `galera_schema_hash` VARBINARY(32) AS (MD5(CONCAT_WS(',', IFNULL(HEX(`name`), '-')))) VIRTUAL INVISIBLE",
+                "ALTER TABLE `d`.`t` ADD COLUMN `id` bigint(20) NOT NULL AUTO_INCREMENT FIRST, ADD KEY `galera_schema_order` (`id`), ORDER BY `n`, `galera_schema_hash`",
+                "ALTER TABLE t DROP KEY `galera_schema_order`, DROP COLUMN `galera_schema_hash`, ADD PRIMARY KEY (`id`)",
+            ]
+        );
+    }
+}

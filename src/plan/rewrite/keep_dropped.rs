@@ -1,0 +1,263 @@
+//! Statements that drop columns or tables become statements that keep them, where that can be.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
+use crate::ddl::model::{Applied, Catalog, Column, Table};
+use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse, release};
+use crate::plan::analyze::analysis::Apart;
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{Draft, Keeps};
+use crate::sql::{Dialect, quote_name, spliced};
+
+impl Keeps {
+    /// What a statement keeps.
+    pub(crate) fn by(applied: &Applied) -> Vec<Self> {
+        let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
+            return Vec::new();
+        };
+        let there = Kept::in_table(before);
+        let known = |kept: &Kept| there.iter().any(|old| old.id() == kept.id());
+        let new = Kept::in_table(after).into_iter().filter(|kept| !known(kept));
+        new.map(|kept| Self {
+            name: kept.was(),
+            until: moment(kept.label.term.until),
+            kept_as: kept.column.unwrap_or(kept.table),
+        })
+        .collect()
+    }
+
+    /// In a line.
+    pub(crate) fn reason(&self) -> Reason {
+        let Self { name, until, .. } = self;
+        let text = format!("`{name}` is kept until {until}. `schema restore {name}` brings it back with its data.");
+        Reason::new("kept", text)
+    }
+}
+
+/// How the drops of a migration are kept.
+#[derive(Clone, Debug, Default)]
+pub struct Keeping {
+    /// By the number of the statement in the texts: what runs in its place.
+    pub instead: Apart,
+    /// By the same number: why something is not kept.
+    pub why_not: BTreeMap<usize, String>,
+}
+
+impl Keeping {
+    /// The statement runs as it was written.
+    pub fn give_up(&mut self, written: usize, why: String) {
+        self.instead.remove(&written);
+        self.why_not.insert(written, why);
+    }
+
+    /// Says of drafts that were made with it why they destroy data all the same.
+    pub(crate) fn explain(&self, drafts: &mut [Draft]) {
+        for draft in drafts.iter_mut().filter(|draft| !draft.data.destroys.is_empty()) {
+            draft.data.not_kept = self.why_not.get(&draft.part_of.written).cloned();
+        }
+    }
+}
+
+/// Finds what can be kept of what the drafts drop, judging by the tables. `before` is what is known of them before the first
+/// statement, `facts` what the nodes say.
+pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, TableFacts>, term: Term) -> Keeping {
+    let dialect = before.settings.dialect;
+    let mut keeper = Keeper {
+        catalog: before.clone(),
+        facts,
+        term,
+        dialect,
+        number: 0,
+        gone: BTreeSet::new(),
+        triggered: BTreeSet::new(),
+    };
+    let mut keeping = Keeping::default();
+    for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
+        let tree = parse(&draft.source.sql, dialect);
+        if !draft.data.destroys.is_empty() {
+            let mut why = Vec::new();
+            let texts = match &tree.body {
+                Body::AlterTable(_) => keeper.columns(draft, &tree, &mut why),
+                Body::Drop(_) if tree.kind == Kind::DropTable => keeper.tables(draft, &tree, &mut why),
+                _ => {
+                    let lost = |lost: fn(&Lost) -> bool| draft.data.destroys.iter().any(|(loss, _)| lost(&loss.lost));
+                    if lost(|lost| matches!(lost, Lost::Database)) {
+                        why.push("a database goes with everything in it, also with what was kept there.".to_owned());
+                    } else if lost(|lost| matches!(lost, Lost::Table { .. } | Lost::Rows)) {
+                        why.push("only what DROP names is kept, a column or a table.".to_owned());
+                    }
+                    None
+                }
+            };
+            let written = draft.part_of.written;
+            keeping.instead.extend(texts.map(|texts| (written, texts)));
+            if !why.is_empty() {
+                keeping.why_not.insert(written, why.join(" "));
+            }
+        }
+        if tree.kind == Kind::CreateTrigger {
+            keeper.triggered.extend(draft.mentions.iter().cloned());
+        }
+        keeper.catalog.apply(&tree, &draft.source.sql, draft.source.database.as_deref());
+    }
+    keeping
+}
+
+struct Keeper<'a> {
+    catalog: Catalog,
+    facts: &'a BTreeMap<TableName, TableFacts>,
+    term: Term,
+    dialect: Dialect,
+    number: usize,
+    /// The tables that were dropped so far.
+    gone: BTreeSet<TableName>,
+    /// The tables that have got a trigger so far.
+    triggered: BTreeSet<TableName>,
+}
+
+impl Keeper<'_> {
+    /// The statement with clauses that keep in the place of those that drop.
+    fn columns(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+        let Body::AlterTable(alter) = &tree.body else { return None };
+        let table =
+            self.catalog.table(alter.table.database_or(draft.source.database.as_deref()), &alter.table.name.value);
+        let Some(table) = table.table().cloned() else {
+            why.push("the definition of the table is not known.".to_owned());
+            return None;
+        };
+        let (mut edits, mut kept) = (Vec::new(), Vec::new());
+        for clause in &alter.clauses {
+            let Operation::DropColumn { name, .. } = &clause.operation else { continue };
+            let is_lost = draft.data.destroys.iter().any(|(loss, _)| match &loss.lost {
+                Lost::Column { column, .. } => *column == name.value,
+                _ => false,
+            });
+            let Some(column) = table.column(&name.value).filter(|_| is_lost) else { continue };
+            if column.name.starts_with(KEPT_PREFIX) {
+                continue;
+            }
+            if table.incomplete {
+                why.push(format!("the definition of `{}` is not wholly understood.", table.name));
+                continue;
+            }
+            self.number += 1;
+            match keep_column(&table, column, self.term, self.number, self.dialect) {
+                Ok(keeps) => {
+                    edits.push((clause.span.range(), keeps));
+                    kept.push(column);
+                }
+                Err(reason) => why.push(format!("column `{}` {reason}.", column.name)),
+            }
+        }
+        if edits.is_empty() {
+            return None;
+        }
+        let sql = self.as_after_drop(draft, &table, edits, &kept);
+        if sql.is_none() {
+            why.push("the table's indexes and checks would not be those that the drop leaves.".to_owned());
+        }
+        sql.map(|sql| vec![sql])
+    }
+
+    /// The statement with these edits, and with what else the drop does to indexes and checks. `None` unless it leaves the
+    /// same table as the drop but for the kept columns.
+    fn as_after_drop(
+        &self,
+        draft: &Draft,
+        table: &Arc<Table>,
+        mut edits: Vec<(Range<usize>, String)>,
+        kept: &[&Column],
+    ) -> Option<String> {
+        let run = |table: &Arc<Table>, sql: &str| {
+            let mut catalog = Catalog::of(Arc::clone(table), self.catalog.settings.clone());
+            catalog.apply(&parse(sql, self.dialect), sql, draft.source.database.as_deref()).after
+        };
+        let dropped = run(table, &draft.source.sql)?;
+        let more = release(&*run(table, &spliced(&draft.source.sql, edits.clone()))?, &dropped, kept);
+        edits.last_mut()?.1.extend(more.iter().map(|clause| format!(", {clause}")));
+        let sql = spliced(&draft.source.sql, edits);
+        let after = run(table, &sql)?;
+        let hidden =
+            kept.iter().map(|column| Some(format!("DROP {}", quote_name(&after.column_by_id(column.id)?.name))));
+        let name = TableName::new(after.database.as_deref()?, &after.name).quoted();
+        let purged = run(&after, &format!("ALTER TABLE {name} {}", hidden.collect::<Option<Vec<_>>>()?.join(", ")))?;
+        purged.same_definition(&dropped).then_some(sql)
+    }
+
+    /// A statement for each table that is kept, and one that drops the others.
+    fn tables(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+        let Body::Drop(drop) = &tree.body else { return None };
+        let database = draft.source.database.as_deref();
+        let named = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
+        self.gone.extend(drop.names.iter().filter_map(named));
+        let (mut keeps, mut drops) = (Vec::new(), Vec::new());
+        for name in drop.names.iter().filter_map(named) {
+            let lost = draft.data.destroys.iter().find(|(loss, _)| {
+                loss.database.as_ref() == Some(&name.database) && loss.table.as_ref() == Some(&name.table)
+            });
+            // What the nodes say is about the table by its name of today.
+            let today = lost.and_then(|(_, rows)| rows.tables()?.into_iter().next());
+            match lost.and_then(|_| self.table(&name, today.as_ref().unwrap_or(&name))) {
+                Some(Ok(sql)) => keeps.push(sql),
+                Some(Err(reason)) => {
+                    why.push(format!("table `{name}` {reason}."));
+                    drops.push(name);
+                }
+                None => drops.push(name),
+            }
+        }
+        if keeps.is_empty() {
+            return None;
+        }
+        if !drops.is_empty() {
+            let names: Vec<String> = drops.iter().map(|name| name.quoted()).collect();
+            let if_exists = if drop.if_exists { "IF EXISTS " } else { "" };
+            keeps.push(format!("DROP TABLE {if_exists}{}", names.join(", ")));
+        }
+        Some(keeps)
+    }
+
+    /// `None` where there is no such table, or it is kept already.
+    fn table(&mut self, name: &TableName, today: &TableName) -> Option<Result<String, &'static str>> {
+        let Some(table) = self.catalog.table(Some(&name.database), &name.table).table().cloned() else {
+            return Some(Err("is not known"));
+        };
+        if table.name.starts_with(KEPT_PREFIX) {
+            return None;
+        }
+        if !table.is_sure() {
+            return Some(Err("is not known well enough"));
+        }
+        let facts = self.facts.get(today);
+        if facts.is_some_and(|facts| !facts.triggers.is_empty())
+            || [name, today].iter().any(|it| self.triggered.contains(it))
+        {
+            return Some(Err("has triggers, whose names would stay taken"));
+        }
+        if self.is_referred_to(name, facts) {
+            return Some(Err("is the parent of foreign keys, which would follow it"));
+        }
+        self.number += 1;
+        Some(keep_table(&table, &name.database, self.term, self.number))
+    }
+
+    /// Whether a table that stays refers to this one at this point of the migration.
+    fn is_referred_to(&self, name: &TableName, facts: Option<&TableFacts>) -> bool {
+        let today = facts.into_iter().flat_map(|facts| &facts.referred_by);
+        let others =
+            self.catalog.tables().filter_map(|table| Some(TableName::new(table.database.as_ref()?, &table.name)));
+        today.cloned().chain(others).filter(|child| child != name && !self.gone.contains(child)).any(|child| {
+            let Some(table) = self.catalog.table(Some(&child.database), &child.table).table() else {
+                // It is one of today's, and nothing in the migration names it.
+                return facts.is_some_and(|facts| facts.referred_by.contains(&child));
+            };
+            table.foreign_keys.iter().any(|key| {
+                key.parent_table.eq_ignore_ascii_case(&name.table)
+                    && key.parent_database.as_ref().unwrap_or(&child.database).eq_ignore_ascii_case(&name.database)
+            })
+        })
+    }
+}

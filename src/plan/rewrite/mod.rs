@@ -1,0 +1,33 @@
+//! Statements that run in the place of the user's. Each comes from a list of what is known to leave the same table and rows.
+
+pub(crate) mod create_select;
+pub(crate) mod deterministic;
+pub(crate) mod keep_dropped;
+pub(crate) mod split_alter;
+
+use super::{Drafter, Drafts, Keeping, Situation};
+use crate::ddl::model::Catalog;
+use crate::migration::Unreadable;
+
+impl Drafter<'_> {
+    /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, and what is too
+    /// expensive as a whole is split. `catalog` follows the statements. `situation` is what is known before the rows are asked.
+    ///
+    /// # Errors
+    /// As [`Drafter::draft`].
+    pub(crate) fn rewritten(
+        &self,
+        catalog: &mut Catalog,
+        situation: &Situation<'_>,
+        kept: &Keeping,
+    ) -> Result<Drafts, Unreadable> {
+        let before = catalog.clone();
+        let mut replacements = kept.instead.clone();
+        let mut drafts = self.draft_alike(catalog, situation.sizes, &mut replacements)?;
+        if let Some(split) = self.split(&drafts, (&before, catalog), situation, &replacements)? {
+            (drafts, *catalog) = split;
+        }
+        kept.explain(&mut drafts.statements);
+        Ok(drafts)
+    }
+}

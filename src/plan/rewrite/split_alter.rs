@@ -1,0 +1,189 @@
+//! A statement for which the policy has no way as it stands may have one in parts: these run then in its place.
+
+use std::collections::BTreeSet;
+
+use super::deterministic::ends_alike;
+use crate::ddl::Preparation;
+use crate::ddl::model::Catalog;
+use crate::migration::Unreadable;
+use crate::plan::analyze::analysis::Apart;
+use crate::plan::method::rejected_writes::WRITES_REJECTED;
+use crate::plan::{Draft, Drafter, Drafts, Method, Override, Part, PartOf, Situation, Strategy, build};
+
+impl Drafter<'_> {
+    /// Splits the statements of `whole` that do not fit into the longest stall of the policy, where each part has a method. Gives
+    /// them with the tables that they leave. `kept` are the replacements so far, and the catalogs those before and after `whole`.
+    ///
+    /// # Errors
+    /// As [`Drafter::draft`].
+    pub(crate) fn split(
+        &self,
+        whole: &Drafts,
+        (fresh, catalog): (&Catalog, &Catalog),
+        situation: &Situation<'_>,
+        kept: &Apart,
+    ) -> Result<Option<(Drafts, Catalog)>, Unreadable> {
+        if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
+            return Ok(None);
+        }
+        // Whether the application minds the guards is found out later, and said of the parts.
+        let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
+        let situation = &Situation { accepted: &accepted, ..*situation };
+        let mut apart = kept.clone();
+        apart.extend(cheaper(&whole.statements, situation));
+        // Those that are as they were written, whatever that means.
+        let mut given_up = BTreeSet::new();
+        // Whether that changes anything.
+        let as_it_was = |apart: &mut Apart, written: usize| match kept.get(&written) {
+            Some(texts) => apart.insert(written, texts.clone()).as_ref() != Some(texts),
+            None => apart.remove(&written).is_some(),
+        };
+        for _ in 0..ROUNDS {
+            let mut after = fresh.clone();
+            let parts = self.draft(&mut after, &apart)?;
+            let plan = build(parts.statements.clone(), situation);
+            let mut settled = true;
+            // From the last part on, so that the places of those before it stay.
+            for (draft, planned) in parts.statements.iter().zip(&plan.statements).rev() {
+                let PartOf { written, number, .. } = draft.part_of;
+                if planned.method != Method::Refuse || draft.part != Part::Change || given_up.contains(&written) {
+                    continue;
+                }
+                if let Some(Preparation { first, then, last }) =
+                    draft.methods.preparation.as_ref().filter(|_| draft.fits())
+                {
+                    let texts = apart.entry(written).or_insert_with(|| vec![draft.source.sql.clone()]);
+                    let prepared = [first.clone(), then.clone()].into_iter().chain(last.clone());
+                    texts.splice(number - 1..number, prepared);
+                    settled = false;
+                } else {
+                    given_up.insert(written);
+                    settled &= !as_it_was(&mut apart, written);
+                }
+            }
+            let differs = |draft: &&Draft| {
+                let PartOf { written, of, .. } = draft.part_of;
+                of > 1 && apart.get(&written) != kept.get(&written) && !ends_alike(draft, &after, catalog)
+            };
+            if let Some(draft) = parts.statements.iter().find(differs).filter(|_| settled) {
+                given_up.insert(draft.part_of.written);
+                as_it_was(&mut apart, draft.part_of.written);
+            } else if settled {
+                return Ok(Some((parts, after)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A split, the preparation of its parts, and what is given up then.
+const ROUNDS: usize = 8;
+
+/// The statements that would not go by TOI as they stand, and are cheaper in parts.
+fn cheaper(drafts: &[Draft], situation: &Situation<'_>) -> Apart {
+    let plan = build(drafts.to_vec(), situation);
+    let expensive = drafts
+        .iter()
+        .zip(plan.statements)
+        .filter(|(draft, planned)| planned.method != Method::Toi && draft.part_of.of == 1);
+    let parts = expensive.filter_map(|(draft, planned)| Some((draft.part_of.written, planned.split?)));
+    parts.map(|(written, split)| (written, split.statements.into_iter().map(|part| part.sql).collect())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::ddl::model::HiddenDocId;
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::migration::{Direction, Text};
+    use crate::plan::facts::{TableFacts, TableName};
+    use crate::plan::{Keeping, Policy, Rolling};
+
+    const TABLE: &str = "CREATE TABLE `t` (`id` int(11) NOT NULL, `a` int(11) DEFAULT NULL, `u` int(11) DEFAULT NULL, PRIMARY KEY \
+                         (`id`), KEY `ka` (`a`)) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci;";
+
+    /// What a statement becomes on a large table.
+    fn taken_apart(clauses: &str) -> Vec<String> {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::from_dump(
+            &format!("CREATE DATABASE d; USE d; CREATE TABLE p (id INT PRIMARY KEY); {TABLE}"),
+            profile.settings.clone(),
+        );
+        // An old table: what a statement leaves is compared without the format in which rows are kept.
+        catalog.set_history("d", "t", HiddenDocId::Gone, Some("Compact"));
+        let gigabytes = Some(4_000_000_000);
+        let facts = TableFacts {
+            rows: Some(20_000_000),
+            data_bytes: gigabytes,
+            index_bytes: gigabytes,
+            ..TableFacts::default()
+        };
+        let sizes = BTreeMap::from([(TableName::new("d", "t"), facts)]);
+        let policy = Policy::default();
+        let situation = Situation {
+            rolling: Rolling::Nodes(3),
+            sizes: &sizes,
+            ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
+        };
+        let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
+        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let drafts = drafter.rewritten(&mut catalog, &situation, &Keeping::default());
+        let drafts = drafts.unwrap();
+        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
+    }
+
+    #[test]
+    fn a_statement_without_a_way_gets_one_in_parts() {
+        let key = |column: &str| format!("ALTER TABLE `d`.`t` ADD KEY `galera_schema_guard_1` (`{column}`)");
+        let gone = "ALTER TABLE `d`.`t` DROP KEY `galera_schema_guard_1`".to_owned();
+        let unchecked = "SET STATEMENT foreign_key_checks=0 FOR ALTER TABLE `d`.`t`";
+        for (clauses, expected) in [
+            ("ADD COLUMN n INT", vec!["ALTER TABLE t ADD COLUMN n INT".to_owned()]),
+            (
+                "ADD COLUMN n INT, ADD KEY kn (n)",
+                vec!["ALTER TABLE t ADD COLUMN n INT".to_owned(), "ALTER TABLE t ADD KEY kn (n)".to_owned()],
+            ),
+            ("ADD UNIQUE ua (a)", vec!["ALTER TABLE t ADD UNIQUE ua (a)".to_owned()]),
+            ("ADD UNIQUE uu (u)", vec![key("u"), "ALTER TABLE t ADD UNIQUE uu (u)".to_owned(), gone]),
+            (
+                "ADD CONSTRAINT f FOREIGN KEY (u) REFERENCES p (id)",
+                vec![
+                    key("u"),
+                    "ALTER TABLE t DROP KEY `galera_schema_guard_1`, ADD CONSTRAINT f FOREIGN KEY (u) REFERENCES p (id)".to_owned(),
+                ],
+            ),
+            (
+                "MODIFY u INT NOT NULL DEFAULT 5",
+                vec![
+                    "ALTER TABLE `d`.`t` ALTER COLUMN `u` SET DEFAULT 5".to_owned(),
+                    "ALTER TABLE t MODIFY u INT NOT NULL DEFAULT 5".to_owned(),
+                ],
+            ),
+            (
+                "CHANGE u uu BIGINT",
+                vec![
+                    "ALTER TABLE `d`.`t` RENAME COLUMN `u` TO `uu`".to_owned(),
+                    "ALTER TABLE t CHANGE `uu` uu BIGINT".to_owned(),
+                ],
+            ),
+            (
+                "ADD COLUMN n INT NULL, ADD CONSTRAINT f FOREIGN KEY (n) REFERENCES p (id)",
+                vec![
+                    "ALTER TABLE `d`.`t` ADD COLUMN n INT NULL".to_owned(),
+                    key("n"),
+                    format!("{unchecked} ADD CONSTRAINT `galera_schema_guard_1` FOREIGN KEY (`n`) REFERENCES `p` (`id`)"),
+                    format!(
+                        "{unchecked} DROP FOREIGN KEY `galera_schema_guard_1`, DROP KEY `galera_schema_guard_1`, ADD CONSTRAINT f \
+                         FOREIGN KEY (n) REFERENCES p (id)"
+                    ),
+                ],
+            ),
+            // Nothing helps, and it is reported as it was written.
+            ("MODIFY u VARCHAR(20)", vec!["ALTER TABLE t MODIFY u VARCHAR(20)".to_owned()]),
+        ] {
+            assert_eq!(taken_apart(clauses), expected, "{clauses}");
+        }
+    }
+}

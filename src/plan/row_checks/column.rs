@@ -1,0 +1,288 @@
+//! Values that a column's new definition would refuse, cut or lose: what it held before, and holds no longer.
+
+use super::source::Source;
+use super::{DataCheck, nulls, rows_where};
+use crate::ddl::model::{BaseType, Column, ColumnType};
+use crate::ddl::rewrite::safe_conversions::{
+    is_bytes, is_name, is_text, is_wide, literal, member_places, no_timestamp,
+};
+use crate::reason_code;
+use crate::sql::quote_name;
+
+/// The questions of a column that is there before and after; `source` is its table before.
+pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mut Vec<DataCheck>) {
+    if new.generated.is_some() {
+        return;
+    }
+    let name = old.name.as_str();
+    let quoted = quote_name(name);
+    let mut ask =
+        |code, what: String, condition: String| checks.push(rows_where(&source, code, what, &[name], true, &condition));
+    if let Some(characters) = longest_text(&new.data_type)
+        && longest_text(&old.data_type).is_none_or(|before| before > characters)
+    {
+        let text = counted(&old.data_type, &new.data_type, &quoted);
+        ask(
+            reason_code::TOO_LONG,
+            format!("values of `{name}` over {characters} characters"),
+            format!("CHAR_LENGTH({text}) > {characters}"),
+        );
+    }
+    // Addresses and UUIDs have bytes of their own, and are no numbers.
+    let is_packed = matches!(old.data_type.base, BaseType::Uuid | BaseType::Inet4 | BaseType::Inet6);
+    if let Some(bytes) = longest_bytes(&new.data_type).filter(|_| !is_packed)
+        && most_bytes(&old.data_type, &new.data_type).is_none_or(|before| before > bytes)
+    {
+        let stored = match new.data_type.charset.as_deref().filter(|charset| is_name(charset)) {
+            Some(charset) if new.data_type.base.is_text() => format!("CONVERT({quoted} USING {charset})"),
+            _ => quoted.clone(),
+        };
+        ask(
+            reason_code::TOO_LONG,
+            format!("values of `{name}` over {bytes} bytes"),
+            format!("LENGTH({stored}) > {bytes}"),
+        );
+    }
+    if let Some((what, condition)) = out_of_range(&old.data_type, &new.data_type, &quoted).filter(|_| !is_packed) {
+        let junk = no_number(&old.data_type, &new.data_type, &quoted);
+        let condition = junk.map_or(condition.clone(), |junk| format!("{condition} OR {junk}"));
+        ask(reason_code::OUT_OF_RANGE, format!("values of `{name}` {what}"), condition);
+    }
+    if let Some(charset) = narrower_charset(&old.data_type, &new.data_type) {
+        // What the new character set does not have becomes `?`, so it does not survive the way there and back.
+        ask(
+            reason_code::INVALID_CHARACTERS,
+            format!("values of `{name}` that {charset} cannot hold"),
+            format!(
+                "BINARY CONVERT(CONVERT({quoted} USING {charset}) USING utf8mb4) <> BINARY CONVERT({quoted} USING utf8mb4)"
+            ),
+        );
+    }
+    // The server reads members wrongly that it converts to wide characters, and then finds no value among them (10.11.19).
+    let misread = is_wide(&new.data_type) && !is_wide(&old.data_type);
+    let members = &new.data_type.members;
+    let gone: Vec<&String> =
+        old.data_type.members.iter().filter(|member| misread || !members.contains(member)).collect();
+    if !gone.is_empty() && !new.data_type.members.is_empty() {
+        // The new collation says which names are the same.
+        let unknown = |text: &str| match misread {
+            true => String::new(),
+            false => format!(" AND {} = 0", member_places(&new.data_type, text)),
+        };
+        let condition = if old.data_type.base == BaseType::Set {
+            let names = gone.iter().map(|member| literal(member));
+            let each: Vec<String> =
+                names.map(|name| format!("FIND_IN_SET({name}, {quoted}){}", unknown(&name))).collect();
+            each.join(" OR ")
+        } else {
+            format!("{quoted} + 0 <> 0{}", unknown(&quoted))
+        };
+        let what = match misread {
+            true => format!("values of `{name}`, which the server cannot convert to this character set"),
+            false => format!("values of `{name}` that are no longer members"),
+        };
+        ask(reason_code::MEMBERS_IN_USE, what, condition);
+    }
+    if let Some((what, condition)) = invalid(&old.data_type, &new.data_type, &quoted) {
+        let found = rows_where(
+            &source,
+            reason_code::INVALID_VALUES,
+            format!("values of `{name}` {what}"),
+            &[name],
+            true,
+            &condition,
+        );
+        // The session's time zone decides on the range of a TIMESTAMP, and its `sql_mode` on what is a date.
+        checks.push(DataCheck { as_written: found.blind.is_none(), ..found });
+    }
+    // They get their numbers in the order of the rows, which is each node's own where no key decides on it.
+    let keyless = source.table.is_some_and(|table| table.clustered_key().is_none());
+    if keyless && new.auto_increment && !old.auto_increment {
+        let what = format!("rows without a number in `{name}`, which each node would number for itself,");
+        checks.push(rows_where(&source, "unnumbered", what, &[name], true, &format!("IFNULL({quoted}, 0) = 0")));
+    // NULLs of a TIMESTAMP become the time of the statement.
+    } else if old.nullable && !new.nullable && new.data_type.base != BaseType::Timestamp {
+        checks.push(nulls(name, &source));
+    }
+}
+
+/// The text whose characters the server counts: bytes become characters first, and it cuts some blanks at the end in silence.
+fn counted(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
+    let text = match new.charset.as_deref().filter(|charset| is_name(charset)) {
+        Some(charset) if is_bytes(&old.base) => format!("CONVERT({quoted} USING {charset})"),
+        _ => quoted.to_owned(),
+    };
+    let has_blanks = is_text(&old.base) && old.base != BaseType::Char || is_bytes(&old.base);
+    let cuts = new.base == BaseType::Char || old.base != BaseType::VarChar || old.charset != new.charset;
+    if has_blanks && cuts { format!("RTRIM({text})") } else { text }
+}
+
+/// Which values of `quoted` are surely none of type `new`, in words and as a condition. The server refuses some more.
+fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
+    use BaseType as T;
+    let kind = new.base.name().to_uppercase();
+    let (text, number) = (is_text(&old.base), old.base.is_integer());
+    let no_time = |cast: &str| {
+        let letters = if text { format!(" OR {quoted} REGEXP '[[:alpha:]][[:space:]]*$'") } else { String::new() };
+        format!("CONCAT(CAST({quoted} AS {cast})) IS NULL{letters}")
+    };
+    let condition = match &new.base {
+        T::Timestamp if matches!(old.base, T::Date | T::DateTime) => {
+            no_timestamp(&format!("CAST({quoted} AS DATETIME(6))"))
+        }
+        T::Timestamp if text || number => {
+            format!("{} OR {}", no_time("DATETIME"), no_timestamp(&format!("CAST({quoted} AS DATETIME(6))")))
+        }
+        T::Date | T::DateTime if text || number => no_time("DATETIME"),
+        T::Time if text => no_time("TIME"),
+        T::Float | T::Double => no_number(old, new, quoted)?,
+        T::Uuid | T::Inet4 | T::Inet6 if text => format!("CAST({quoted} AS {kind}) IS NULL"),
+        // The server takes a number for the place of a member.
+        T::Enum | T::Set if text && !is_wide(old) && !is_wide(new) => {
+            let filled = if new.base == T::Set { format!(" AND LENGTH(RTRIM({quoted})) > 0") } else { String::new() };
+            let condition =
+                format!("{} = 0 AND {quoted} NOT REGEXP '^[[:space:]]*[-+]?[0-9]+ *$'", member_places(new, quoted));
+            return Some((
+                format!("that are no members of the {kind}"),
+                format!("{quoted} IS NOT NULL AND {condition}{filled}"),
+            ));
+        }
+        base if is_text(base) && is_bytes(&old.base) => {
+            let charset = new.charset.as_deref().filter(|charset| matches!(*charset, "utf8mb3" | "utf8mb4"))?;
+            let condition = format!("NOT (CAST(CONVERT({quoted} USING {charset}) AS BINARY) <=> {quoted})");
+            return Some((format!("that are no text in {charset}"), condition));
+        }
+        _ => return None,
+    };
+    Some((format!("that no {kind} holds"), format!("{quoted} IS NOT NULL AND ({condition})")))
+}
+
+/// Which values of an expression a type refuses: what is looked for, in words, and the condition.
+pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(&'static str, String, String)> {
+    if let Some(characters) = longest_text(data_type) {
+        let condition = format!("CHAR_LENGTH({value}) > {characters}");
+        return Some((reason_code::TOO_LONG, format!("over {characters} characters"), condition));
+    }
+    let (low, high) = integers(data_type)?;
+    Some((
+        reason_code::OUT_OF_RANGE,
+        format!("outside {low} to {high}"),
+        format!("{value} < {low} OR {value} > {high}"),
+    ))
+}
+
+/// The most characters that a text type takes whose limit is in characters.
+fn longest_text(data_type: &ColumnType) -> Option<u64> {
+    match data_type.base {
+        BaseType::Char => Some(data_type.length.unwrap_or(1)),
+        BaseType::VarChar => data_type.length,
+        // The longest number, date or address is shorter than what people declare for it; the server decides.
+        _ => None,
+    }
+}
+
+/// The most bytes that a type takes whose limit is in bytes.
+fn longest_bytes(data_type: &ColumnType) -> Option<u64> {
+    match data_type.base {
+        BaseType::TinyText | BaseType::TinyBlob => Some((1 << 8) - 1),
+        BaseType::Text | BaseType::Blob => Some((1 << 16) - 1),
+        BaseType::MediumText | BaseType::MediumBlob => Some((1 << 24) - 1),
+        BaseType::Binary | BaseType::VarBinary => data_type.length,
+        _ => None,
+    }
+}
+
+/// The most bytes that a value of `old` can have once it is of type `new`; `None` where there is no use in knowing.
+fn most_bytes(old: &ColumnType, new: &ColumnType) -> Option<u64> {
+    match old.base {
+        BaseType::Char | BaseType::VarChar => old.length?.checked_mul(4),
+        // The same characters may take more bytes in another character set.
+        _ if old.base.is_text() && old.charset != new.charset => longest_bytes(old)?.checked_mul(4),
+        _ => longest_bytes(old),
+    }
+}
+
+/// Which values of `quoted` a number of type `new` does not hold, in words and as a condition; `None` where all values of
+/// `old` fit. What has more decimals than the new type is rounded before it is compared, as the server does.
+fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
+    // Else the server would round a time as a time, and compare the bounds as times.
+    let is_time = matches!(old.base, BaseType::Date | BaseType::DateTime | BaseType::Timestamp | BaseType::Time);
+    let quoted = &if is_time { format!("TRUNCATE({quoted} + 0, 0)") } else { quoted.to_owned() };
+    if new.base == BaseType::Decimal {
+        // The least BIGINT has no ABS.
+        let quoted = if old.base == BaseType::BigInt { &format!("({quoted} + 0.0)") } else { quoted };
+        let (digits, decimals) = digits(new);
+        let fits = match old.base {
+            BaseType::Decimal => {
+                let (old_digits, old_decimals) = self::digits(old);
+                // Rounding may carry into one more digit.
+                old_digits < digits || old_digits == digits && old_decimals <= decimals
+            }
+            _ => integers(old).is_some_and(|(low, high)| digits > 38 || low.abs().max(high) < 10_i128.pow(digits)),
+        };
+        if fits && (old.unsigned || !new.unsigned) {
+            return None;
+        }
+        let negative = if new.unsigned { format!(" OR {quoted} < 0") } else { String::new() };
+        let unsigned = if new.unsigned { " UNSIGNED" } else { "" };
+        let bound = format!("1{}", "0".repeat(digits as usize));
+        return Some((
+            format!("that DECIMAL({},{decimals}){unsigned} does not hold", digits + decimals),
+            format!("ROUND(ABS({quoted}), {decimals}) >= {bound}{negative}"),
+        ));
+    }
+    // The server stores the nearest BIGINT for any FLOAT, without a word.
+    let (low, high) = integers(new).filter(|_| (&old.base, &new.base) != (&BaseType::Float, &BaseType::BigInt))?;
+    let reach = match old.base {
+        // Rounding may carry into one more digit.
+        BaseType::Decimal => {
+            10_i128.checked_pow(digits(old).0).map(|most| (if old.unsigned { 0 } else { -most }, most))
+        }
+        _ => integers(old),
+    };
+    if reach.is_some_and(|(old_low, old_high)| old_low >= low && old_high <= high) {
+        return None;
+    }
+    let rounded = if old.base.is_integer() { quoted.to_owned() } else { format!("ROUND({quoted})") };
+    Some((format!("outside {low} to {high}"), format!("{rounded} < {low} OR {rounded} > {high}")))
+}
+
+/// The condition for texts that are no number of type `new`: compared with numbers they count as 0, but the server refuses them
+/// (10.11.19).
+fn no_number(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<String> {
+    let digits = if new.base.is_integer() { "[0-9]+" } else { "([0-9]+[.]?[0-9]*|[.][0-9]+)([eE][-+]?[0-9]+)?" };
+    // An empty TEXT becomes 0 without a word, unlike an empty VARCHAR.
+    let filled = if old.base.is_text() { format!(" AND LENGTH({quoted}) > 0") } else { String::new() };
+    (is_text(&old.base) && !is_wide(old))
+        .then(|| format!("{quoted} NOT REGEXP '^[[:space:]]*[-+]?{digits}[[:space:]]*$'{filled}"))
+}
+
+/// Digits of a DECIMAL before and after its point.
+fn digits(data_type: &ColumnType) -> (u32, u32) {
+    let decimals = data_type.decimals.unwrap_or(0);
+    let all = u32::try_from(data_type.length.unwrap_or(10)).unwrap_or(u32::MAX);
+    // The server's widest DECIMAL has 65 digits.
+    (all.saturating_sub(decimals).min(65), decimals)
+}
+
+/// The smallest and the largest value of an integer type.
+fn integers(data_type: &ColumnType) -> Option<(i128, i128)> {
+    let bits = match data_type.base {
+        BaseType::TinyInt => 8,
+        BaseType::SmallInt => 16,
+        BaseType::MediumInt => 24,
+        BaseType::Int => 32,
+        BaseType::BigInt => 64,
+        _ => return None,
+    };
+    Some(if data_type.unsigned { (0, (1 << bits) - 1) } else { (-(1 << (bits - 1)), (1 << (bits - 1)) - 1) })
+}
+
+/// The new character set, where it may lack characters of the old one.
+fn narrower_charset<'a>(old: &ColumnType, new: &'a ColumnType) -> Option<&'a str> {
+    const UNICODE: [&str; 4] = ["utf8mb4", "utf16", "utf16le", "utf32"];
+    let charset = new.charset.as_deref()?;
+    let same = old.charset.as_deref() == Some(charset);
+    (!same && is_name(charset) && charset != "binary" && !UNICODE.contains(&charset) && old.base.has_charset())
+        .then_some(charset)
+}

@@ -1,0 +1,203 @@
+//! Which questions to the rows wait until the run gets to their statement: today's rows do not show what earlier statements of the
+//! migration write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ddl::Lost;
+use crate::ddl::ast::Kind;
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{Draft, Part, beyond_reading};
+use crate::sql::tokens;
+
+/// Leaves to the run what the drafts ask of tables that statements before them write, and what today's rows cannot show.
+pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName, TableFacts>) {
+    let mut written = Written::default();
+    for draft in drafts {
+        if draft.is_valid_change() {
+            let met = &mut draft.data.rows_met;
+            let is_written = met.reads.iter().any(|table| written.holds(table, facts));
+            if is_written && !written.leaves_alone(&met.reads, &met.redefined) {
+                met.today = None;
+            }
+            let mut late = if is_written { met.questions.clone() } else { Vec::new() };
+            draft.data.data_checks.retain(|check| {
+                let then = met.questions.iter().filter(|then| then.what == check.what);
+                if is_written {
+                    // What not even the run can ask stays an obstacle.
+                    return check.blind.is_some() && then.count() == 0;
+                }
+                let count = late.len();
+                late.extend(then.filter(|_| check.blind.is_some()).cloned());
+                late.len() == count
+            });
+            for check in late {
+                if !draft.data.late_checks.contains(&check) {
+                    draft.data.late_checks.push(check);
+                }
+            }
+        }
+        written.follow(draft, facts);
+    }
+}
+
+/// The tables whose rows the statements so far may have changed.
+#[derive(Default)]
+struct Written {
+    /// In lower case.
+    tables: BTreeSet<String>,
+    /// Those of them that were written by anything but an UPDATE.
+    not_only_updated: BTreeSet<String>,
+    /// Every name in the UPDATEs, in lower case.
+    updated_names: BTreeSet<String>,
+    /// Something has run that may write anywhere: a trigger, a routine, a view.
+    any: bool,
+    /// A foreign key leads to a table of which nothing is known, and from there maybe to any table that has a parent.
+    any_child: bool,
+    /// Tables that the migration has given a trigger, a foreign key or another name, and its views. Today's facts do not show
+    /// where a write to one of them leads.
+    rewired: BTreeSet<String>,
+}
+
+fn key(table: &TableName) -> String {
+    table.to_string().to_lowercase()
+}
+
+impl Written {
+    fn holds(&self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) -> bool {
+        let is_child = facts.get(table).is_none_or(|facts| !facts.refers_to.is_empty());
+        self.any || self.any_child && is_child || self.tables.contains(&key(table))
+    }
+
+    /// Whether only UPDATEs of other columns have written these tables. Today's values then show which method can convert them.
+    fn leaves_alone(&self, tables: &[TableName], columns: &[String]) -> bool {
+        !self.any
+            && !tables.iter().any(|table| self.not_only_updated.contains(&key(table)))
+            && !columns.iter().any(|column| self.updated_names.contains(column))
+    }
+
+    fn follow(&mut self, draft: &Draft, facts: &BTreeMap<TableName, TableFacts>) {
+        match draft.part {
+            Part::Rows => {
+                // Its names are unknown where it could not be read.
+                self.any |= draft.effect.names.is_empty() || draft.effect.kind == Kind::Call || calls(draft);
+                // A list of rows may be a whole dump, and is no UPDATE.
+                let sql = if draft.backfill.lists { "" } else { &draft.source.sql };
+                let words = tokens(sql, draft.dialect);
+                let is_update = words.first().is_some_and(|verb| verb.is_word(sql, "UPDATE"));
+                let names = words.iter().filter(|word| is_update && word.is_name());
+                self.updated_names.extend(names.map(|name| name.unquoted(sql, draft.dialect).to_lowercase()));
+                for table in &draft.effect.names {
+                    self.write(table, is_update, facts);
+                }
+            }
+            Part::Session => self.any |= calls(draft),
+            Part::Change => self.change(draft),
+            _ => {}
+        }
+    }
+
+    fn change(&mut self, draft: &Draft) {
+        let names = || draft.effect.names.iter().map(key);
+        let loses_rows = draft.judgement.destroys.iter().any(|loss| {
+            matches!(
+                loss.lost,
+                Lost::Rows | Lost::Partitions { .. } | Lost::Misfits | Lost::Values { .. } | Lost::Unknown
+            )
+        });
+        // Rows go with a table to its new name.
+        let moves = draft.effect.names.len() > 1 && matches!(draft.effect.kind, Kind::RenameTable | Kind::AlterTable);
+        if loses_rows
+            || draft.backfill.filled
+            || draft.data.rows_met.converts
+            || moves && names().any(|name| self.tables.contains(&name))
+        {
+            self.tables.extend(names());
+            self.not_only_updated.extend(names());
+        }
+        if moves || matches!(draft.effect.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
+            self.rewired.extend(names());
+        }
+        if let Some(table) = &draft.after {
+            let parents = table.foreign_keys.iter().filter(|key| key.cascades()).filter_map(|key| {
+                let database = key.parent_database.as_ref().or(table.database.as_ref())?;
+                Some(TableName::new(database, &key.parent_table))
+            });
+            self.rewired.extend(parents.map(|parent| key(&parent)));
+        }
+    }
+
+    /// A write, and where foreign keys may carry it.
+    fn write(&mut self, table: &TableName, is_update: bool, facts: &BTreeMap<TableName, TableFacts>) {
+        self.any |= facts.get(table).is_some_and(|facts| !facts.triggers.is_empty() || facts.kind.contains("VIEW"));
+        let (mut reached, mut seen) = (vec![table], BTreeSet::new());
+        while let Some(next) = reached.pop() {
+            self.any |= self.rewired.contains(&key(next));
+            self.tables.insert(key(next));
+            self.not_only_updated.extend((!is_update || next != table).then(|| key(next)));
+            match facts.get(next) {
+                Some(facts) if seen.insert(next) => reached.extend(&facts.referred_by),
+                None => self.any_child |= next != table,
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+/// Whether a statement may call a stored function.
+fn calls(draft: &Draft) -> bool {
+    beyond_reading(&draft.source.sql, draft.dialect).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::ddl::model::Catalog;
+    use crate::plan::analyze::texts::drafted;
+
+    const DUMP: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9)); CREATE TABLE p (id INT PRIMARY KEY); \
+        CREATE TABLE watched (id INT PRIMARY KEY); CREATE TABLE other (id INT PRIMARY KEY);";
+
+    /// How many questions the last statement puts to today's rows, and how many the run puts.
+    fn asked(statements: &str) -> (usize, usize) {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
+        let mut drafts = drafted(statements, "app", &mut catalog, &profile);
+        let name = |table: &str| TableName::new("app", table);
+        let facts = BTreeMap::from([
+            (name("t"), TableFacts { refers_to: vec![name("p")], ..TableFacts::default() }),
+            (name("p"), TableFacts { referred_by: vec![name("t")], ..TableFacts::default() }),
+            (name("watched"), TableFacts { triggers: vec!["w".to_owned()], ..TableFacts::default() }),
+            (name("other"), TableFacts::default()),
+        ]);
+        defer_row_checks(&mut drafts, &facts);
+        let last = drafts.pop().unwrap();
+        (last.data.data_checks.len(), last.data.late_checks.len())
+    }
+
+    #[test]
+    fn rows_that_earlier_statements_may_write_are_asked_by_the_run() {
+        for (before, expected) in [
+            ("DELETE FROM other", (1, 0)),
+            ("ALTER TABLE t ADD c INT", (1, 0)),
+            ("DELETE FROM t", (0, 1)),
+            ("DELETE FROM p", (0, 1)),
+            ("DELETE FROM watched", (0, 1)),
+            ("UPDATE other SET id = tidy(id)", (0, 1)),
+            ("CREATE TRIGGER x AFTER DELETE ON other FOR EACH ROW DELETE FROM t; DELETE FROM other", (0, 1)),
+            ("TRUNCATE t", (0, 1)),
+            ("ALTER TABLE t MODIFY a DATE", (0, 1)),
+            ("CREATE TABLE n LIKE t; INSERT INTO n VALUES (1, 1, 1); RENAME TABLE t TO old, n TO t", (0, 1)),
+        ] {
+            assert_eq!(asked(&format!("{before}; ALTER TABLE t ADD UNIQUE (a)")), expected, "{before}");
+        }
+    }
+
+    #[test]
+    fn a_parent_that_the_migration_fills_is_asked_by_the_run() {
+        let (create, add) =
+            ("CREATE TABLE q (id INT PRIMARY KEY)", "ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES q (id)");
+        assert_eq!(asked(&format!("{create}; {add}")), (1, 0));
+        assert_eq!(asked(&format!("{create}; INSERT INTO q SELECT a FROM t; {add}")), (0, 1));
+    }
+}

@@ -1,0 +1,446 @@
+//! Questions to the rows that are there: would the statement fail on them, or cut them?
+//!
+//! Each question is one read-only query that returns the rows which stand in the way, a few of them, so that a person
+//! sees sample keys. A query that returns nothing has passed; one that did not end within its time, or could not be put,
+//! has not. Questions are put to the tables as they are before the plan begins ([`source`]).
+
+mod column;
+pub(crate) mod deferred;
+mod late;
+mod partition;
+mod source;
+#[cfg(test)]
+mod tests;
+
+pub use late::RowsMet;
+use source::{Source, Value};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Rows, beyond_reading};
+use crate::ddl::ast::{
+    Body, CheckDef, ColumnDef, DefaultValue, Expr, KeyDef, KeyType, ObjectName, Operation, PartitionOp, References,
+    Statement,
+};
+use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
+use crate::reason_code;
+use crate::sql::{Dialect, ServerVersion, quote_name as quote};
+
+/// How many rows that stand in the way are shown.
+const SAMPLES: usize = 5;
+
+/// A question to the rows whose answer a run has to wait for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateCheck {
+    /// What is looked for, to be followed by what was found.
+    pub what: String,
+    /// The query. The rows that it returns stand in the way.
+    pub sql: String,
+    /// The query returns keys or values that show which rows it found.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shows_keys: bool,
+}
+
+impl From<DataCheck> for LateCheck {
+    fn from(check: DataCheck) -> Self {
+        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys }
+    }
+}
+
+/// One question to the rows of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataCheck {
+    /// Kebab case: what would be found, such as `duplicates`.
+    pub code: &'static str,
+    /// What is looked for, to be followed by what was found: "rows with the same (a, b)".
+    pub what: String,
+    /// The query for all rows that stand in the way.
+    pub all: String,
+    /// Why the question itself cannot be put to the rows of today. The query then only asks whether there is any row.
+    pub blind: Option<String>,
+    /// It holds an expression of the statement's own, which means what it means in the statement's own session.
+    pub as_written: bool,
+    /// The query returns keys or values that show which rows it found.
+    pub shows_keys: bool,
+}
+
+impl DataCheck {
+    /// Whether the server does not fail on the rows that it asks for, but cuts or deletes them. The statement then says that
+    /// it destroys data, and a person has to agree.
+    pub(crate) fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
+        let ignore = matches!(&statement.body, Body::AlterTable(alter) if alter.ignore);
+        // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
+        let ordered = before.is_some_and(|table| table.clustered_key().is_some());
+        match self.code {
+            reason_code::TOO_LONG
+            | reason_code::OUT_OF_RANGE
+            | reason_code::INVALID_CHARACTERS
+            | reason_code::INVALID_VALUES
+            | reason_code::MEMBERS_IN_USE => ignore || !strict,
+            reason_code::DUPLICATES => ignore && ordered,
+            reason_code::VIOLATIONS => ignore,
+            _ => false,
+        }
+    }
+
+    /// The query for some of them.
+    pub fn some(&self) -> String {
+        format!("{} LIMIT {}", self.all, if self.blind.is_some() { 1 } else { SAMPLES })
+    }
+}
+
+/// A table that a foreign key refers to, as it is at that point of the plan.
+#[derive(Clone, Debug)]
+pub struct Parent {
+    /// Where its rows are today.
+    pub rows: Rows,
+    /// Its definition after the statement; `None` when it is not known.
+    pub table: Option<std::sync::Arc<Table>>,
+}
+
+/// Every question that a statement puts to the rows of its table. `text` is the statement's own, `rows` says where the
+/// rows of its table are today, and `parent` the same of a table that a foreign key refers to.
+///
+/// What columns ask follows from the table before and after, as far as both are known.
+pub fn data_checks(
+    statement: &Statement,
+    text: &str,
+    applied: &Applied,
+    rows: &Rows,
+    parent: &dyn Fn(&ObjectName) -> Parent,
+) -> Vec<DataCheck> {
+    let Some(name) = statement.objects.first().filter(|_| *rows != Rows::Nowhere) else { return Vec::new() };
+    let at = |table| Source { rows, name: &name.name.value, table, distinct: false };
+    let questions = Questions { text, applied, parent, after: at(applied.after.as_deref()) };
+    let mut checks = Vec::new();
+    if let (Some(before), Some(after)) = (&applied.before, &applied.after) {
+        for new in &after.columns {
+            if let Some(old) = before.column_by_id(new.id) {
+                column::checks(old, new, at(Some(before)), &mut checks);
+                // The type JSON brings a check of its own.
+                if is_json(after, new.id) && !is_json(before, new.id) {
+                    let (name, what) = (old.name.as_str(), format!("values of `{}` that are no JSON", old.name));
+                    let condition = format!("NOT JSON_VALID({})", quote(name));
+                    checks.push(rows_where(
+                        &at(Some(before)),
+                        reason_code::VIOLATIONS,
+                        what,
+                        &[name],
+                        false,
+                        &condition,
+                    ));
+                }
+            }
+        }
+        checks.extend(questions.kept_keys(before, after));
+        checks.extend(questions.documents(before, after));
+    }
+    match &statement.body {
+        Body::AlterTable(alter) => {
+            for operation in alter.operations() {
+                questions.of_operation(operation, &mut checks);
+            }
+        }
+        Body::CreateIndex(create) => checks.extend(questions.duplicates(&create.key)),
+        _ => {}
+    }
+    checks
+}
+
+/// The question for the rows of `table` that satisfy `condition`, which is about `column`.
+pub(super) fn rows_with(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
+    let name = super::facts::TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
+    let source = Source { rows: &Rows::In(name, None), name: &table.name, table: Some(table), distinct: false };
+    rows_where(&source, "irregular", what, &[column], true, condition).into()
+}
+
+/// Whether a column has the check that the type JSON brings.
+fn is_json(table: &Table, column: ColumnId) -> bool {
+    table.checks.iter().any(|check| check.column == Some(column) && check.text.starts_with("json_valid(`"))
+}
+
+/// Rows that satisfy `condition`, by their key and the values of `columns`, which it is about.
+fn rows_where(
+    source: &Source<'_>,
+    code: &'static str,
+    what: String,
+    columns: &[&str],
+    shown: bool,
+    condition: &str,
+) -> DataCheck {
+    let mut names = source.key();
+    let key = names.len();
+    names.extend(columns.iter().filter(|name| !names[..key].contains(name)).copied().collect::<Vec<_>>());
+    let relation = match source.relation(&names) {
+        Ok(relation) => relation,
+        Err(why) => return source.blind(code, what, why),
+    };
+    let listed: Vec<String> = names[..if shown { names.len() } else { key }].iter().map(|name| quote(name)).collect();
+    let shows_keys = !listed.is_empty();
+    let listed = if shows_keys { listed.join(", ") } else { "1".to_owned() };
+    let all = format!("SELECT {listed} FROM {relation} WHERE {condition}");
+    DataCheck { code, what, all, blind: None, as_written: false, shows_keys }
+}
+
+fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
+    let what = format!("rows in which `{column}` is NULL");
+    rows_where(source, reason_code::NULLS, what, &[column], false, &format!("{} IS NULL", quote(column)))
+}
+
+/// What the clauses of one statement ask. They name columns as the statement leaves them.
+struct Questions<'a> {
+    text: &'a str,
+    applied: &'a Applied,
+    parent: &'a dyn Fn(&ObjectName) -> Parent,
+    after: Source<'a>,
+}
+
+impl Questions<'_> {
+    fn of_operation(&self, operation: &Operation, checks: &mut Vec<DataCheck>) {
+        match operation {
+            Operation::AddKey(key) => checks.extend(self.duplicates(key)),
+            Operation::AddForeignKey(key) => {
+                let own: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
+                checks.extend(self.orphans(&own, &key.references));
+            }
+            Operation::AddCheck(check) => checks.push(self.violators(check)),
+            Operation::AddColumn { column, .. } => {
+                self.of_column(column, checks);
+                checks.extend(self.of_default(column));
+                let references = column.references.as_ref();
+                checks.extend(references.and_then(|parent| self.orphans(&[&column.name.value], parent)));
+            }
+            Operation::ModifyColumn { column, .. } | Operation::ChangeColumn { column, .. } => {
+                self.of_column(column, checks);
+                checks.extend(self.of_default(column).filter(|_| column.generated.is_some()));
+            }
+            Operation::Partition(part) if part.reads_the_other() => checks.extend(self.strangers(part)),
+            _ => {}
+        }
+    }
+
+    /// Rows of a table that shall become a partition, and do not belong into it.
+    fn strangers(&self, part: &PartitionOp) -> Option<DataCheck> {
+        let PartitionOp::Exchange { partition, table, .. } = part else { return None };
+        let own = self.after.table?;
+        let other = (self.parent)(table);
+        let (columns, condition) = partition::outside(own, &partition.value)?;
+        let source =
+            Source { rows: &other.rows, name: &table.name.value, table: other.table.as_deref(), distinct: false };
+        let what = format!("rows of `{}` that do not belong into partition `{}`", table.name.value, partition.value);
+        Some(rows_where(&source, reason_code::VIOLATIONS, what, &columns, false, &condition))
+    }
+
+    /// Keys and checks in a column's definition.
+    fn of_column(&self, column: &ColumnDef, checks: &mut Vec<DataCheck>) {
+        let name = column.name.value.as_str();
+        if column.key.is_some() {
+            checks.extend(self.agreeing(&[quote(name)], &[name]));
+        }
+        if let Some(check) = &column.check {
+            checks.push(self.violators(check));
+        }
+    }
+
+    /// Rows for which the default of a new column, or the expression of a stored one, does not fit its type.
+    fn of_default(&self, column: &ColumnDef) -> Option<DataCheck> {
+        let name = column.name.value.as_str();
+        let defined = self.after.table?.column(name)?;
+        let expression = match (&column.default, &column.generated) {
+            (Some(DefaultValue::Expression(expression)), _) => expression,
+            (_, Some(generated)) if !defined.is_virtual() => &generated.expr,
+            _ => return None,
+        };
+        let data_type = &defined.data_type;
+        let text = expression.span.of(self.text);
+        // A number of a sequence fits, and is not to be taken for that.
+        if beyond_reading(text, Dialect::new(ServerVersion::new(10, 11, 0))).is_some() {
+            return None;
+        }
+        let (code, misfits, condition) = column::misfits(data_type, "`value`")?;
+        let source = if column.generated.is_some() { "computed value" } else { "default" };
+        let what = format!("rows whose {source} of `{name}` is {misfits}");
+        let names = self.read_by(expression);
+        let relation = match self.after.relation(&names) {
+            Ok(relation) => relation,
+            Err(why) => return column.generated.is_none().then(|| self.after.blind(code, what, why)),
+        };
+        // What reads no column is the same for all rows, or as long.
+        let enough = if names.is_empty() { " LIMIT 1" } else { "" };
+        let all = format!(
+            "SELECT `value` FROM (SELECT {text} AS `value` FROM {relation}{enough}) AS `defaults` WHERE {condition}"
+        );
+        Some(DataCheck { code, what, all, blind: None, as_written: true, shows_keys: true })
+    }
+
+    /// The columns that an expression reads. A word that is no column, such as a unit of time, is for the server to read.
+    fn read_by<'e>(&self, expression: &'e Expr) -> Vec<&'e str> {
+        let read = expression.facts.columns.iter().map(|column| column.value.as_str());
+        read.filter(|name| self.after.table.is_none_or(|table| table.column(name).is_some())).collect()
+    }
+
+    /// Rows that agree in a new unique key. `ALTER IGNORE` drops them instead of failing, so they are asked for as well.
+    fn duplicates(&self, key: &KeyDef) -> Option<DataCheck> {
+        // Uniqueness over a period is a question of ranges, which the server itself must answer.
+        if !matches!(key.key_type, KeyType::Primary | KeyType::Unique) || key.without_overlaps.is_some() {
+            return None;
+        }
+        if self.forbidden_already(key) {
+            return None;
+        }
+        let parts: Vec<String> = key.parts.iter().map(|part| key_part(&part.column.value, part.prefix)).collect();
+        let names: Vec<&str> = key.parts.iter().map(|part| part.column.value.as_str()).collect();
+        self.agreeing(&parts, &names)
+    }
+
+    fn forbidden_already(&self, key: &KeyDef) -> bool {
+        let (Some(before), Some(after)) = (&self.applied.before, &self.applied.after) else { return false };
+        forbids_duplicates(before, after, key)
+    }
+
+    /// Rows that agree in a unique key that is there, once values of its columns are converted: under another collation, or as
+    /// another type, what differs today may be the same.
+    fn kept_keys(&self, before: &Table, after: &Table) -> Vec<DataCheck> {
+        let converted = |part: &KeyPart| {
+            let types = before.column_by_id(part.column).zip(after.column_by_id(part.column));
+            types.is_some_and(|(old, new)| !source::leaves_distinct(old, new))
+        };
+        let kept = after.keys.iter().filter(|key| {
+            matches!(key.kind, KeyType::Primary | KeyType::Unique)
+                && key.without_overlaps.is_none()
+                && before.keys.iter().any(|old| old.id == key.id)
+                && key.parts.iter().any(converted)
+        });
+        kept.filter_map(|key| {
+            let names: Vec<(&str, Option<u64>)> = key
+                .parts
+                .iter()
+                .filter_map(|part| Some((after.column_by_id(part.column)?.name.as_str(), part.prefix)))
+                .collect();
+            let parts: Vec<String> = names.iter().map(|(name, prefix)| key_part(name, *prefix)).collect();
+            self.agreeing(&parts, &names.iter().map(|(name, _)| *name).collect::<Vec<_>>())
+        })
+        .collect()
+    }
+
+    /// Rows with the same number for InnoDB's full-text keys, which they must not have (seen on 10.11.19).
+    fn documents(&self, before: &Table, after: &Table) -> Option<DataCheck> {
+        const NUMBER: &str = "FTS_DOC_ID";
+        let counted = |table: &Table| {
+            table.column(NUMBER).is_some() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext)
+        };
+        (after.is_innodb() && counted(after) && !counted(before)).then(|| self.agreeing(&[quote(NUMBER)], &[NUMBER]))?
+    }
+
+    /// Rows that agree in all of `parts`, expressions over the columns `names`; `None` where there cannot be any.
+    fn agreeing(&self, parts: &[String], names: &[&str]) -> Option<DataCheck> {
+        let after = Source { distinct: true, ..self.after };
+        let never = |name: &str| match after.value(name) {
+            // NULLs never collide.
+            Value::Constant(value) => value.eq_ignore_ascii_case("NULL"),
+            Value::Counted => true,
+            Value::Column(_) | Value::Converted(_) | Value::Hidden(_) => false,
+        };
+        if names.iter().any(|name| never(name)) {
+            return None;
+        }
+        let columns = parts.join(", ");
+        let what = format!("rows that agree in {columns}");
+        let relation = match after.relation(names) {
+            Ok(relation) => relation,
+            Err(why) => return Some(after.blind(reason_code::DUPLICATES, what, why)),
+        };
+        let no_nulls: Vec<String> = names.iter().map(|name| format!("{} IS NOT NULL", quote(name))).collect();
+        let all = format!(
+            "SELECT {columns}, COUNT(*) AS `rows` FROM {relation} WHERE {} GROUP BY {columns} HAVING COUNT(*) > 1",
+            no_nulls.join(" AND ")
+        );
+        Some(DataCheck { code: reason_code::DUPLICATES, what, all, blind: None, as_written: false, shows_keys: true })
+    }
+
+    /// Rows whose parent is not there. Where the parent's columns were left out, they are those of the same names
+    /// (measured).
+    fn orphans(&self, own: &[&str], references: &References) -> Option<DataCheck> {
+        let theirs: Vec<&str> = match references.columns.as_slice() {
+            [] => own.to_vec(),
+            columns => columns.iter().map(|column| column.value.as_str()).collect(),
+        };
+        if theirs.len() != own.len() {
+            return None;
+        }
+        let is_null = |name: &str| self.after.value(name) == Value::Constant("NULL".to_owned());
+        if own.iter().any(|name| is_null(name)) {
+            return None;
+        }
+        let parent = (self.parent)(&references.table);
+        let there = Source { rows: &parent.rows, name: "p", table: parent.table.as_deref(), distinct: false };
+        let what = format!("rows without a parent in {}", references.table.qualified(None));
+        let mut names = self.after.key();
+        names.extend(own.iter().filter(|name| !names.contains(name)).copied().collect::<Vec<_>>());
+        let child = self.after.relation_as("c", &names);
+        let has_parent = match parent.rows {
+            // A parent that the plan makes is empty.
+            Rows::Nowhere => Ok(String::new()),
+            _ => there.relation_as("p", &theirs).map(|relation| {
+                let pairs: Vec<String> = own
+                    .iter()
+                    .zip(&theirs)
+                    .map(|(child, parent)| format!("p.{} = c.{}", quote(parent), quote(child)))
+                    .collect();
+                format!(" AND NOT EXISTS (SELECT 1 FROM {relation} WHERE {})", pairs.join(" AND "))
+            }),
+        };
+        let (child, has_parent) = match child.and_then(|child| Ok((child, has_parent?))) {
+            Ok(found) => found,
+            Err(why) => return Some(self.after.blind(reason_code::ORPHANS, what, why)),
+        };
+        let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
+        let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
+        let all = format!("SELECT {} FROM {child} WHERE {}{has_parent}", shown.join(", "), set.join(" AND "));
+        Some(DataCheck { code: reason_code::ORPHANS, what, all, blind: None, as_written: false, shows_keys: true })
+    }
+
+    fn violators(&self, check: &CheckDef) -> DataCheck {
+        let expression = check.expr.span.of(self.text);
+        let names = self.read_by(&check.expr);
+        let what = format!("rows that violate CHECK ({expression})");
+        // A check is satisfied by TRUE and by NULL.
+        let found =
+            rows_where(&self.after, reason_code::VIOLATIONS, what, &names, false, &format!("NOT ({expression})"));
+        DataCheck { as_written: found.blind.is_none(), ..found }
+    }
+}
+
+/// Whether a unique key of `before` forbids every duplicate of a new key of `after`: values that are converted between the two
+/// do not count.
+pub(crate) fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) -> bool {
+    let unchanged = |id: ColumnId| {
+        let types = before.column_by_id(id).zip(after.column_by_id(id));
+        types.is_some_and(|(old, new)| old.data_type == new.data_type)
+    };
+    let parts: Vec<(ColumnId, Option<u64>)> = key
+        .parts
+        .iter()
+        .filter_map(|part| Some((after.column(&part.column.value)?.id, part.prefix)))
+        .filter(|(id, _)| unchanged(*id))
+        .collect();
+    // What differs in its first letters differs as a whole.
+    let covers = |old: &KeyPart| {
+        parts.iter().any(|(id, prefix)| {
+            *id == old.column && prefix.is_none_or(|prefix| old.prefix.is_some_and(|old| old <= prefix))
+        })
+    };
+    before.keys.iter().any(|old| {
+        matches!(old.kind, KeyType::Primary | KeyType::Unique)
+            && old.without_overlaps.is_none()
+            && old.parts.iter().all(covers)
+    })
+}
+
+/// What a key holds of a column.
+fn key_part(name: &str, prefix: Option<u64>) -> String {
+    match prefix {
+        Some(prefix) => format!("LEFT({}, {prefix})", quote(name)),
+        None => quote(name),
+    }
+}
