@@ -92,7 +92,7 @@ impl Fleet {
             let now = started.elapsed();
             emptied.repaired.extend(watch.repaired.iter().cloned());
             shut &= watch.holds;
-            let next = proof.look(now, &watch, &there);
+            let next = proof.next_step(now, &watch, &there);
             let there = proof.waited_for(&there);
             let counts = (watch.sessions, there.len());
             if reported.replace(counts) != Some(counts) {

@@ -123,7 +123,7 @@ impl Proof {
     }
 
     /// Takes in one look at both ends, `now` after the drain was set.
-    pub fn look(&mut self, now: Duration, balancers: &Watch, clients: &[Client]) -> Next {
+    pub fn next_step(&mut self, now: Duration, balancers: &Watch, clients: &[Client]) -> Next {
         let real = clients.iter().filter(|client| !client.bystander).count() as u64;
         self.bystanders_are_direct |= balancers.holds && balancers.sessions.unwrap_or(0) <= real;
         let clients: &[Client] = &self.waited_for(clients);
@@ -274,7 +274,7 @@ mod tests {
             (quiet(), vec![], Next::Look(EVERY_EMPTY)),
             (quiet(), vec![], Next::Empty),
         ] {
-            assert_eq!(proof.look(at(10), &balancers, &clients), expected);
+            assert_eq!(proof.next_step(at(10), &balancers, &clients), expected);
         }
     }
 
@@ -284,14 +284,14 @@ mod tests {
         proof.rules.unused = Some(at(3000));
         let busy = Watch { sessions: Some(1), ..quiet() };
         let idle = client(1, "Sleep", 3000);
-        assert_eq!(proof.look(at(5990), &busy, std::slice::from_ref(&idle)), Next::CloseIdle(vec![idle]));
+        assert_eq!(proof.next_step(at(5990), &busy, std::slice::from_ref(&idle)), Next::CloseIdle(vec![idle]));
         for (now, expected) in [
             (6010, Next::Look(EVERY_CLOSING)),
             (6060, Next::Look(EVERY_CLOSING)),
             (6200, Next::EndLeftovers),
             (8100, Next::Stayed),
         ] {
-            assert_eq!(proof.look(at(now), &busy, &[]), expected, "{now}");
+            assert_eq!(proof.next_step(at(now), &busy, &[]), expected, "{now}");
         }
     }
 
@@ -308,7 +308,7 @@ mod tests {
             (0, Next::Look(EVERY_EMPTY)),
             (0, Next::Empty),
         ] {
-            assert_eq!(proof.look(at(10), &count(begun), &[]), expected, "{begun}");
+            assert_eq!(proof.next_step(at(10), &count(begun), &[]), expected, "{begun}");
         }
         assert_eq!(proof.came(), 1);
     }
@@ -317,18 +317,18 @@ mod tests {
     fn a_node_that_was_closed_further_is_looked_at_once_more() {
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.confirm();
-        assert_eq!(proof.look(at(10), &quiet(), &[]), Next::Empty);
+        assert_eq!(proof.next_step(at(10), &quiet(), &[]), Next::Empty);
         proof.confirm();
-        assert_eq!(proof.look(at(10), &Watch { sessions: Some(1), ..quiet() }, &[]), Next::Look(EVERY));
-        assert_eq!(proof.look(at(10), &quiet(), &[]), Next::Look(EVERY_EMPTY));
+        assert_eq!(proof.next_step(at(10), &Watch { sessions: Some(1), ..quiet() }, &[]), Next::Look(EVERY));
+        assert_eq!(proof.next_step(at(10), &quiet(), &[]), Next::Look(EVERY_EMPTY));
     }
 
     #[test]
     fn a_proof_that_has_begun_in_time_may_end_after_it() {
         let mut proof = proof(AfterDrainTimeout::Stop);
-        assert_eq!(proof.look(at(5900), &quiet(), &[]), Next::Look(EVERY_EMPTY));
-        assert_eq!(proof.look(at(6100), &quiet(), &[]), Next::Look(EVERY_EMPTY));
-        assert_eq!(proof.look(at(6300), &quiet(), &[]), Next::Empty);
+        assert_eq!(proof.next_step(at(5900), &quiet(), &[]), Next::Look(EVERY_EMPTY));
+        assert_eq!(proof.next_step(at(6100), &quiet(), &[]), Next::Look(EVERY_EMPTY));
+        assert_eq!(proof.next_step(at(6300), &quiet(), &[]), Next::Empty);
     }
 
     #[test]
@@ -337,7 +337,7 @@ mod tests {
             let mut proof = proof(then);
             for now in (0..6000).step_by(200) {
                 assert_eq!(
-                    proof.look(at(now), &quiet(), &[client(1, "Sleep", 1)]),
+                    proof.next_step(at(now), &quiet(), &[client(1, "Sleep", 1)]),
                     Next::Look(EVERY),
                     "{then:?} {now}"
                 );
@@ -350,15 +350,15 @@ mod tests {
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.rules.unused = Some(at(3000));
         let (pooled, used, busy) = (client(1, "Sleep", 3000), client(2, "Sleep", 2999), client(3, "Query", 9000));
-        let next = proof.look(at(0), &quiet(), &[pooled.clone(), used.clone(), busy.clone()]);
+        let next = proof.next_step(at(0), &quiet(), &[pooled.clone(), used.clone(), busy.clone()]);
         assert_eq!(next, Next::CloseIdle(vec![pooled]));
-        assert_eq!(proof.look(at(200), &quiet(), &[used.clone(), busy]), Next::Look(EVERY));
+        assert_eq!(proof.next_step(at(200), &quiet(), &[used.clone(), busy]), Next::Look(EVERY));
         // HAProxy keeps the client's half of what was closed.
         let counted = Watch { sessions: Some(1), ..quiet() };
         for expected in [Next::Look(EVERY), Next::Look(EVERY), Next::EndLeftovers] {
-            assert_eq!(proof.look(at(400), &counted, &[]), expected);
+            assert_eq!(proof.next_step(at(400), &counted, &[]), expected);
         }
-        assert_eq!(proof.look(at(6000), &quiet(), &[used]), Next::Stayed);
+        assert_eq!(proof.next_step(at(6000), &quiet(), &[used]), Next::Stayed);
     }
 
     #[test]
@@ -366,9 +366,9 @@ mod tests {
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.rules.moves_pools = true;
         let (pauses, never) = (client(1, "Sleep", 5), client(2, "Query", 1));
-        assert_eq!(proof.look(at(0), &quiet(), &[pauses.clone(), never.clone()]), Next::CloseIdle(vec![pauses]));
-        assert_eq!(proof.look(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(EVERY_CLOSING));
-        assert_eq!(proof.look(at(1000), &quiet(), std::slice::from_ref(&never)), Next::CloseBusy(vec![never]));
+        assert_eq!(proof.next_step(at(0), &quiet(), &[pauses.clone(), never.clone()]), Next::CloseIdle(vec![pauses]));
+        assert_eq!(proof.next_step(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.next_step(at(1000), &quiet(), std::slice::from_ref(&never)), Next::CloseBusy(vec![never]));
     }
 
     #[test]
@@ -377,37 +377,40 @@ mod tests {
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.round = Some(at(0));
         for _ in 0..LOOKS {
-            assert_eq!(proof.look(at(500), &Watch { sessions: Some(1), ..quiet() }, &reader), Next::Look(EVERY));
+            assert_eq!(proof.next_step(at(500), &Watch { sessions: Some(1), ..quiet() }, &reader), Next::Look(EVERY));
         }
         for expected in [Next::Look(EVERY_EMPTY), Next::Look(EVERY_EMPTY), Next::Empty] {
-            assert_eq!(proof.look(at(500), &quiet(), &reader), expected);
+            assert_eq!(proof.next_step(at(500), &quiet(), &reader), expected);
         }
     }
 
     #[test]
     fn stop_stops_at_the_deadline() {
         let mut proof = proof(AfterDrainTimeout::Stop);
-        assert_eq!(proof.look(at(6000), &quiet(), &[client(1, "Sleep", 1)]), Next::Stayed);
+        assert_eq!(proof.next_step(at(6000), &quiet(), &[client(1, "Sleep", 1)]), Next::Stayed);
     }
 
     #[test]
     fn close_idle_takes_only_those_that_sleep() {
         let mut proof = proof(AfterDrainTimeout::CloseIdle);
         let (idler, worker) = (client(1, "Sleep", 1000), client(2, "Query", 9000));
-        let next = proof.look(at(6000), &quiet(), &[idler.clone(), worker.clone(), client(3, "Sleep", 999)]);
+        let next = proof.next_step(at(6000), &quiet(), &[idler.clone(), worker.clone(), client(3, "Sleep", 999)]);
         assert_eq!(next, Next::CloseIdle(vec![idler.clone()]));
         // The next round waits, and the time that is left ends in giving up.
-        assert_eq!(proof.look(at(6050), &quiet(), &[idler.clone(), worker.clone()]), Next::Look(EVERY_CLOSING));
-        assert_eq!(proof.look(at(6200), &quiet(), &[idler.clone(), worker.clone()]), Next::CloseIdle(vec![idler]));
-        assert_eq!(proof.look(at(12_000), &quiet(), &[worker]), Next::Stayed);
+        assert_eq!(proof.next_step(at(6050), &quiet(), &[idler.clone(), worker.clone()]), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.next_step(at(6200), &quiet(), &[idler.clone(), worker.clone()]), Next::CloseIdle(vec![idler]));
+        assert_eq!(proof.next_step(at(12_000), &quiet(), &[worker]), Next::Stayed);
     }
 
     #[test]
     fn shorter_pauses_count_as_idle_when_the_time_runs_out() {
         for (late, pause) in [(0, 1000), (1499, 1000), (1500, 200), (3000, 50), (4500, 15), (5999, 15)] {
             for (since, closed) in [(pause, true), (pause - 1, false)] {
-                let next =
-                    proof(AfterDrainTimeout::CloseIdle).look(at(6000 + late), &quiet(), &[client(1, "Sleep", since)]);
+                let next = proof(AfterDrainTimeout::CloseIdle).next_step(
+                    at(6000 + late),
+                    &quiet(),
+                    &[client(1, "Sleep", since)],
+                );
                 assert_eq!(matches!(next, Next::CloseIdle(_)), closed, "{late} {since} {next:?}");
             }
         }
@@ -417,9 +420,9 @@ mod tests {
     fn close_all_lets_the_idle_go_first_and_then_takes_the_rest() {
         let mut proof = proof(AfterDrainTimeout::CloseAll);
         let worker = client(2, "Query", 8);
-        assert_eq!(proof.look(at(6000), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
-        assert_eq!(proof.look(at(8900), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
-        assert_eq!(proof.look(at(9000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
+        assert_eq!(proof.next_step(at(6000), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.next_step(at(8900), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.next_step(at(9000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
     }
 
     #[test]
@@ -427,7 +430,7 @@ mod tests {
         let mut proof = proof(AfterDrainTimeout::CloseAll);
         proof.rules.timeout = at(1000);
         let worker = client(2, "Query", 8);
-        assert_eq!(proof.look(at(4000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
+        assert_eq!(proof.next_step(at(4000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
     }
 
     #[test]
@@ -436,17 +439,17 @@ mod tests {
         for then in [AfterDrainTimeout::CloseIdle, AfterDrainTimeout::CloseAll] {
             let mut proof = proof(then);
             // Not before the time is over, and not before several looks have shown the same.
-            assert_eq!(proof.look(at(5000), &left, &[]), Next::Look(EVERY));
-            assert_eq!(proof.look(at(6000), &left, &[client(1, "Query", 1)]), Next::Look(EVERY_CLOSING));
-            assert_eq!(proof.look(at(6050), &left, &[]), Next::Look(EVERY_CLOSING));
-            assert_eq!(proof.look(at(6100), &left, &[]), Next::Look(EVERY_CLOSING));
-            assert_eq!(proof.look(at(6250), &left, &[]), Next::EndLeftovers);
+            assert_eq!(proof.next_step(at(5000), &left, &[]), Next::Look(EVERY));
+            assert_eq!(proof.next_step(at(6000), &left, &[client(1, "Query", 1)]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(6050), &left, &[]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(6100), &left, &[]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(6250), &left, &[]), Next::EndLeftovers);
             // One that has just come is none of them.
             let more = Watch { begun: Some(10), ..left.clone() };
-            assert_eq!(proof.look(at(6450), &more, &[]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(6450), &more, &[]), Next::Look(EVERY_CLOSING));
         }
         let mut stop = proof(AfterDrainTimeout::Stop);
-        assert_eq!(stop.look(at(6000), &left, &[]), Next::Stayed);
+        assert_eq!(stop.next_step(at(6000), &left, &[]), Next::Stayed);
     }
 
     #[test]

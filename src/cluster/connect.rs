@@ -143,7 +143,7 @@ impl Connector {
     ///
     /// # Errors
     /// As [`Connector::observer`], and what the look ends with.
-    pub async fn look<T>(
+    pub async fn observe<T>(
         &self,
         node: &Node,
         look: impl AsyncFnOnce(&mut Session) -> Result<T, ClusterError>,
@@ -155,11 +155,11 @@ impl Connector {
     }
 
     /// Looks at every node at the same time; what was seen comes in the nodes' order.
-    pub(crate) async fn look_at_all<T>(
+    pub(crate) async fn observe_all<T>(
         &self,
         look: impl AsyncFn(&mut Session) -> Result<T, ClusterError>,
     ) -> Vec<Result<T, ClusterError>> {
-        self.on_every_node(async |node| self.look(node, &look).await).await
+        self.on_every_node(async |node| self.observe(node, &look).await).await
     }
 
     /// Does something with every node at the same time; the answers come in the nodes' order.
@@ -174,7 +174,7 @@ impl Connector {
         for node in &self.nodes {
             let name =
                 async |session: &mut Session| session.query("SELECT @@wsrep_cluster_name").await?.scalar::<String>();
-            if let Ok(Some(name)) = self.look(node, name).await {
+            if let Ok(Some(name)) = self.observe(node, name).await {
                 return format!("cluster `{name}` ({addresses})");
             }
         }

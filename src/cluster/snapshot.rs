@@ -35,7 +35,7 @@ pub async fn snapshot(session: &mut Session, scope: &Scope) -> Result<SchemaSnap
 
 /// The schemas of all nodes at the same time, in the nodes' order.
 pub async fn snapshot_all(connector: &Connector, scope: &Scope) -> Vec<(String, Result<SchemaSnapshot, ClusterError>)> {
-    let snapshots = connector.look_at_all(async |session| snapshot(session, scope).await).await;
+    let snapshots = connector.observe_all(async |session| snapshot(session, scope).await).await;
     connector.nodes().iter().map(|node| node.name.clone()).zip(snapshots).collect()
 }
 

@@ -52,7 +52,7 @@ pub struct KeyColumn {
 
 /// How a statement is run in parts along a primary key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Parts {
+pub struct Chunks {
     /// The table whose key it is.
     pub table: TableName,
     /// What its columns are written with in the statement, where there are other tables beside it.
@@ -74,7 +74,7 @@ pub struct Parts {
 ///
 /// # Errors
 /// The reason, as a part of a sentence.
-pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Parts, String> {
+pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Chunks, String> {
     let divisible = change.divisible.as_ref().map_err(ToString::to_string)?;
     let Some(primary) = table.keys.iter().find(|key| key.kind == Kind::Primary) else {
         return Err(format!("`{}` has no primary key", table.name));
@@ -109,7 +109,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         table.columns.iter().any(|column| column.on_update_now && !is_kept(&column.name.to_lowercase()))
     };
     let on_update = UpdateShape::of(change, sql, dialect).is_some_and(is_stamped);
-    Ok(Parts {
+    Ok(Chunks {
         table: name,
         shown: divisible.shown.clone(),
         key,
@@ -142,7 +142,7 @@ fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
     format!("{} ({}\n) AND {condition}{}", &sql[..from], &sql[from..to], &sql[to..])
 }
 
-impl Parts {
+impl Chunks {
     /// The statement on the rows whose key is over `after` and not over `last`; each is a list of SQL literals in the key's order.
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
         narrowed(sql, self.condition, &self.range(self.shown.as_deref(), after, last))
@@ -235,7 +235,7 @@ mod tests {
     use crate::dml::change;
     use crate::sql::ServerVersion;
 
-    fn of(table: &str, sql: &str) -> Option<Parts> {
+    fn of(table: &str, sql: &str) -> Option<Chunks> {
         let version = ServerVersion::new(10, 11, 19);
         let catalog = Catalog::from_dump(table, Settings::of(version));
         let dialect = Dialect::new(version);

@@ -14,7 +14,7 @@ mod statement;
 mod update;
 
 pub(crate) use chunkable::assigned_by_trigger;
-pub use chunks::{KeyColumn, KeyKind, Parts, parts};
+pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
 pub use clauses::Head;
 pub(crate) use clauses::{Clauses, ident, tables_in, written_rows};
 pub use parser::Name;

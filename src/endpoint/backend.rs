@@ -15,7 +15,7 @@ const PREPARE: u8 = 0x16;
 const CLOSE: u8 = 0x19;
 
 /// A client's session with its node.
-pub struct Lane {
+pub struct BackendConnection {
     pub(super) wire: Wire,
     pub(super) agreed: Agreed,
     pub(super) status: u16,
@@ -59,7 +59,7 @@ impl ServerError {
     }
 }
 
-impl Lane {
+impl BackendConnection {
     pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
         Self { wire, agreed, status: 0, thread, busy: false, row_count: None }
     }

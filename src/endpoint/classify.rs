@@ -8,7 +8,7 @@ use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
 
 /// What a statement asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Intent {
     /// Nothing that concerns the endpoint.
     Other,
     /// It sets variables, perhaps the way in which texts are read.
@@ -40,7 +40,7 @@ pub(super) enum Asked {
 }
 
 /// Reads a statement.
-pub(super) fn asked(text: &str, dialect: Dialect) -> Asked {
+pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
     let tree = crate::ddl::parse(text, dialect);
     let temporary = match &tree.body {
         Body::CreateTable(create) => create.temporary,
@@ -49,42 +49,42 @@ pub(super) fn asked(text: &str, dialect: Dialect) -> Asked {
         _ => false,
     };
     match tree.kind {
-        _ if temporary => Asked::Other,
+        _ if temporary => Intent::Other,
         // The client's own account: the endpoint's is another one.
-        _ if tree.body == Body::OwnAccount => Asked::Other,
-        Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => Asked::Change(Vec::new()),
+        _ if tree.body == Body::OwnAccount => Intent::Other,
+        Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => Intent::Change(Vec::new()),
         Kind::DropTable => match tree.body {
-            Body::Drop(drop) => Asked::Change(drop.names),
-            _ => Asked::Change(Vec::new()),
+            Body::Drop(drop) => Intent::Change(drop.names),
+            _ => Intent::Change(Vec::new()),
         },
         Kind::OptimizeTable | Kind::AnalyzeTable | Kind::RepairTable => match tree.body {
-            Body::Maintenance(work) if work.local => Asked::Other,
-            Body::Maintenance(work) => Asked::Change(work.tables),
-            _ => Asked::Change(Vec::new()),
+            Body::Maintenance(work) if work.local => Intent::Other,
+            Body::Maintenance(work) => Intent::Change(work.tables),
+            _ => Intent::Change(Vec::new()),
         },
         Kind::AlterTable | Kind::TruncateTable | Kind::RenameTable | Kind::CreateIndex | Kind::DropIndex => {
-            Asked::Change(tree.objects.into_iter().take(1).collect())
+            Intent::Change(tree.objects.into_iter().take(1).collect())
         }
-        kind if kind.class() == Class::Ddl => Asked::Change(Vec::new()),
-        Kind::Set => Asked::Set,
+        kind if kind.class() == Class::Ddl => Intent::Change(Vec::new()),
+        Kind::Set => Intent::Set,
         // After SET STATEMENT .. FOR, where there is one.
         Kind::Prepare | Kind::Execute => prepared(text.get(tree.span.start as usize..).unwrap_or(text), dialect),
-        Kind::LockTables => Asked::Lock,
-        Kind::UnlockTables => Asked::Unlock,
+        Kind::LockTables => Intent::Lock,
+        Kind::UnlockTables => Intent::Unlock,
         Kind::Transaction => {
             let tokens = sql::tokens(text, dialect);
             let is = |word: &str| tokens.first().is_some_and(|first| first.is_word(text, word));
             match () {
                 // ROLLBACK TO a savepoint keeps what was written before it.
-                () if is("ROLLBACK") && !tokens.iter().any(|token| token.is_word(text, "TO")) => Asked::Rollback,
-                () if is("START") || is("BEGIN") => Asked::Unlock,
-                () if is("SAVEPOINT") => Asked::Savepoint,
-                () => Asked::Other,
+                () if is("ROLLBACK") && !tokens.iter().any(|token| token.is_word(text, "TO")) => Intent::Rollback,
+                () if is("START") || is("BEGIN") => Intent::Unlock,
+                () if is("SAVEPOINT") => Intent::Savepoint,
+                () => Intent::Other,
             }
         }
-        Kind::Call => Asked::Call,
-        kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Asked::Rows, Asked::Bulk),
-        _ => Asked::Other,
+        Kind::Call => Intent::Call,
+        kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Intent::Rows, Intent::Bulk),
+        _ => Intent::Other,
     }
 }
 
@@ -102,15 +102,15 @@ fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
 }
 
 /// `PREPARE name FROM text`, `EXECUTE name USING ..`, `EXECUTE IMMEDIATE text USING ..`.
-fn prepared(text: &str, dialect: Dialect) -> Asked {
+fn prepared(text: &str, dialect: Dialect) -> Intent {
     let tokens = sql::tokens(text, dialect);
     let lower = |name: sql::Token| name.unquoted(text, dialect).to_lowercase();
     let written = |expression: &[sql::Token]| sql::text_of(text, expression).unwrap_or_default().to_owned();
     match ProgramStatement::read(text, dialect, &tokens) {
-        Some(ProgramStatement::Prepare { name, text }) => Asked::Prepare { name: lower(name), text: written(text) },
-        Some(ProgramStatement::ExecuteImmediate { text, .. }) => Asked::ExecuteText(written(text)),
-        Some(ProgramStatement::Execute { name, .. }) => Asked::Execute(lower(name)),
-        _ => Asked::Other,
+        Some(ProgramStatement::Prepare { name, text }) => Intent::Prepare { name: lower(name), text: written(text) },
+        Some(ProgramStatement::ExecuteImmediate { text, .. }) => Intent::ExecuteText(written(text)),
+        Some(ProgramStatement::Execute { name, .. }) => Intent::Execute(lower(name)),
+        _ => Intent::Other,
     }
 }
 
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn only_what_changes_definitions_is_held_up() {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
-        let change = |text: &str| match asked(text, dialect) {
-            Asked::Change(names) => Some(names.into_iter().map(|name| name.qualified(None)).collect::<Vec<_>>()),
+        let change = |text: &str| match classify(text, dialect) {
+            Intent::Change(names) => Some(names.into_iter().map(|name| name.qualified(None)).collect::<Vec<_>>()),
             _ => None,
         };
         for (text, expected) in [
@@ -212,30 +212,30 @@ mod tests {
     #[test]
     fn texts_after_prepare_and_execute_are_found() {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
-        let prepare = |name: &str, text: &str| Asked::Prepare { name: name.to_owned(), text: text.to_owned() };
+        let prepare = |name: &str, text: &str| Intent::Prepare { name: name.to_owned(), text: text.to_owned() };
         for (text, expected) in [
             ("PREPARE s FROM @sql", prepare("s", "@sql")),
             ("prepare `S` from 'DROP TABLE t'", prepare("s", "'DROP TABLE t'")),
-            ("EXECUTE s USING @a", Asked::Execute("s".to_owned())),
-            ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Asked::ExecuteText("CONCAT('DROP ', @x)".to_owned())),
+            ("EXECUTE s USING @a", Intent::Execute("s".to_owned())),
+            ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Intent::ExecuteText("CONCAT('DROP ', @x)".to_owned())),
             ("PREPARE s FROM CONVERT(@sql USING utf8)", prepare("s", "CONVERT(@sql USING utf8)")),
-            ("UPDATE d.t SET a = 1", Asked::Bulk(vec![(Some("d".to_owned()), "t".to_owned())])),
-            ("UPDATE t SET a = ?", Asked::Rows),
-            ("DELETE FROM t RETURNING a", Asked::Rows),
-            ("UPDATE t SET a = @x", Asked::Rows),
-            ("INSERT INTO t VALUES (1)", Asked::Rows),
-            ("CALL p()", Asked::Call),
-            ("UPDATE t SET a = CURRENT_USER()", Asked::Rows),
-            ("UPDATE t SET a = @@identity", Asked::Rows),
-            ("ROLLBACK", Asked::Rollback),
-            ("rollback work", Asked::Rollback),
-            ("ROLLBACK TO SAVEPOINT s", Asked::Other),
-            ("SAVEPOINT s", Asked::Savepoint),
-            ("LOCK TABLES t WRITE", Asked::Lock),
-            ("start transaction", Asked::Unlock),
-            ("COMMIT", Asked::Other),
+            ("UPDATE d.t SET a = 1", Intent::Bulk(vec![(Some("d".to_owned()), "t".to_owned())])),
+            ("UPDATE t SET a = ?", Intent::Rows),
+            ("DELETE FROM t RETURNING a", Intent::Rows),
+            ("UPDATE t SET a = @x", Intent::Rows),
+            ("INSERT INTO t VALUES (1)", Intent::Rows),
+            ("CALL p()", Intent::Call),
+            ("UPDATE t SET a = CURRENT_USER()", Intent::Rows),
+            ("UPDATE t SET a = @@identity", Intent::Rows),
+            ("ROLLBACK", Intent::Rollback),
+            ("rollback work", Intent::Rollback),
+            ("ROLLBACK TO SAVEPOINT s", Intent::Other),
+            ("SAVEPOINT s", Intent::Savepoint),
+            ("LOCK TABLES t WRITE", Intent::Lock),
+            ("start transaction", Intent::Unlock),
+            ("COMMIT", Intent::Other),
         ] {
-            assert_eq!(asked(text, dialect), expected, "{text}");
+            assert_eq!(classify(text, dialect), expected, "{text}");
         }
     }
 

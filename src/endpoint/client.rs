@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::backend::{LOOK, Lane, Reply};
-use super::classify::{Asked, Prepared, PreparedText, asked};
+use super::backend::{BackendConnection, LOOK, Reply};
+use super::classify::{Intent, Prepared, PreparedText, classify};
 use super::response::{Form, Kind, MORE_RESULTS, Response, Step};
 use super::{Change, EndpointState, Lock, Registration, Request};
 use crate::ddl::ast::ObjectName;
@@ -52,7 +52,7 @@ const FOR_ONE_NODE: &str = "Only one node would run what stands in a comment /*!
 struct Client {
     registration: Registration,
     wire: Wire,
-    lane: Arc<Mutex<Lane>>,
+    backend: Arc<Mutex<BackendConnection>>,
     shared: EndpointState,
     /// How the session's texts are read, and how they were at its beginning.
     dialect: Dialect,
@@ -85,9 +85,9 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         return Ok(());
     };
     let Greeting { version, thread, .. } = greeting;
-    let mut lane = Lane::new(node, agreed, thread);
+    let mut backend = BackendConnection::new(node, agreed, thread);
     // Nothing that the client cannot have asked itself.
-    let mode = lane.values("SELECT @@sql_mode").await?.into_iter().flatten().flatten().next().unwrap_or_default();
+    let mode = backend.values("SELECT @@sql_mode").await?.into_iter().flatten().flatten().next().unwrap_or_default();
     let Ok(version) = version.parse() else {
         return wire.send(&error(1, server_error::HANDSHAKE_ERROR, "08S01", "The node is not a MariaDB server.")).await;
     };
@@ -95,7 +95,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let mut client = Client {
         registration: shared.register(thread),
         wire,
-        lane: Arc::new(Mutex::new(lane)),
+        backend: Arc::new(Mutex::new(backend)),
         shared,
         dialect: initial,
         initial,
@@ -108,7 +108,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     };
     let ended = client.talk().await;
     client.wire.close().await;
-    client.lane.lock().await.wire.close().await;
+    client.backend.lock().await.wire.close().await;
     if client.is_fenced {
         client.fence(Vec::new()).await;
     }
@@ -118,7 +118,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
 impl Client {
     async fn talk(&mut self) -> io::Result<()> {
         loop {
-            let in_transaction = self.lane.lock().await.is_in_transaction();
+            let in_transaction = self.backend.lock().await.is_in_transaction();
             self.registration.note(in_transaction);
             if !in_transaction {
                 self.savepoints.clear();
@@ -133,12 +133,12 @@ impl Client {
                 tokio::select! {
                     biased;
                     () = self.shared.is_open(in_transaction) => break,
-                    () = sleep(STILL_AT_IT) => self.lane.lock().await.keep_alive().await?,
+                    () = sleep(STILL_AT_IT) => self.backend.lock().await.keep_alive().await?,
                 }
             }
             let Some(code) = message.payload.first().copied() else { continue };
             match code {
-                command::QUIT => return self.lane.lock().await.wire.send(&message.packets()).await,
+                command::QUIT => return self.backend.lock().await.wire.send(&message.packets()).await,
                 command::QUERY => self.query(&message).await?,
                 command::PREPARE => self.prepare(&message).await?,
                 command::EXECUTE | command::BULK_EXECUTE => self.execute(&message).await?,
@@ -151,16 +151,16 @@ impl Client {
                 command::FETCH => self.pass(&message, Kind::Rows).await?,
                 command::PROCESS_INFO => self.pass(&message, Kind::Results).await?,
                 command::CHANGE_USER => {
-                    let mut lane = self.lane.lock().await;
-                    lane.wire.send(&message.packets()).await?;
+                    let mut backend = self.backend.lock().await;
+                    backend.wire.send(&message.packets()).await?;
                     if !matches!(
-                        converse(&mut self.wire, &mut lane.wire, 0, self.shared.encryption.proven).await?,
+                        converse(&mut self.wire, &mut backend.wire, 0, self.shared.encryption.proven).await?,
                         Ok(true)
                     ) {
                         return Ok(());
                     }
-                    lane.status = 0;
-                    drop(lane);
+                    backend.status = 0;
+                    drop(backend);
                     self.begin_anew();
                 }
                 command::RESET => {
@@ -169,13 +169,13 @@ impl Client {
                     self.after().await?;
                 }
                 command::SET_OPTION => {
-                    let mut lane = self.lane.lock().await;
-                    let reply = lane.command(&message.payload, Kind::One).await?;
+                    let mut backend = self.backend.lock().await;
+                    let reply = backend.command(&message.payload, Kind::One).await?;
                     if reply.error.is_none() {
                         // MYSQL_OPTION_MULTI_STATEMENTS_ON.
-                        lane.agreed.several = message.payload.get(1..3) == Some(&[0, 0]);
+                        backend.agreed.several = message.payload.get(1..3) == Some(&[0, 0]);
                     }
-                    drop(lane);
+                    drop(backend);
                     self.wire.send(&reply.bytes).await?;
                 }
                 one if command::ONE_PACKET.contains(&one) => self.pass(&message, Kind::One).await?,
@@ -196,13 +196,13 @@ impl Client {
     }
 
     /// What a statement that is about to run does to the session, as far as it matters later.
-    fn follow(&mut self, text: &str, asked: &Asked) {
+    fn follow(&mut self, text: &str, asked: &Intent) {
         match asked {
-            Asked::Rows | Asked::Call | Asked::Bulk(_) => self.wrote = true,
-            Asked::Rollback => self.wrote = false,
-            Asked::Savepoint => self.savepoints.push(text.to_owned()),
-            Asked::Lock => self.locks = Some(text.to_owned()),
-            Asked::Unlock => self.locks = None,
+            Intent::Rows | Intent::Call | Intent::Bulk(_) => self.wrote = true,
+            Intent::Rollback => self.wrote = false,
+            Intent::Savepoint => self.savepoints.push(text.to_owned()),
+            Intent::Lock => self.locks = Some(text.to_owned()),
+            Intent::Unlock => self.locks = None,
             _ => {}
         }
     }
@@ -217,29 +217,30 @@ impl Client {
                 .send(&error(message.next_number(), server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE))
                 .await;
         }
-        let several = self.lane.lock().await.agreed.several;
+        let several = self.backend.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
-        let looks_back = self.lane.lock().await.row_count.is_some() && SessionUse::of(&text, self.dialect).looks_back;
-        let mut parts: Vec<(Part<'_>, Asked)> = Vec::new();
+        let looks_back =
+            self.backend.lock().await.row_count.is_some() && SessionUse::of(&text, self.dialect).looks_back;
+        let mut parts: Vec<(Part<'_>, Intent)> = Vec::new();
         for statement in script.statements() {
-            let found = asked(statement.text, statement.dialect);
-            if found == Asked::Set {
+            let found = classify(statement.text, statement.dialect);
+            if found == Intent::Set {
                 self.dialect = sql::dialect_after_set(&statement, self.initial);
             }
             let place = statement.offset..statement.offset + statement.text.len();
             parts.push((Part { text: statement.text, bytes: &bytes[place] }, found));
         }
         let suspect = parts.iter().any(|(part, asked)| !self.suspects(part.text, asked).is_empty());
-        let plain = |asked: &Asked| {
+        let plain = |asked: &Intent| {
             !matches!(
                 asked,
-                Asked::Change(_)
-                    | Asked::Bulk(_)
-                    | Asked::Call
-                    | Asked::Lock
-                    | Asked::Prepare { .. }
-                    | Asked::Execute(_)
-                    | Asked::ExecuteText(_)
+                Intent::Change(_)
+                    | Intent::Bulk(_)
+                    | Intent::Call
+                    | Intent::Lock
+                    | Intent::Prepare { .. }
+                    | Intent::Execute(_)
+                    | Intent::ExecuteText(_)
             )
         };
         // If several statements may not be sent at once, the node reports that itself.
@@ -272,49 +273,49 @@ impl Client {
     }
 
     /// Runs one statement whose answer is read here.
-    async fn run(&mut self, part: &Part<'_>, asked: Asked, number: &mut u8) -> io::Result<Reply> {
+    async fn run(&mut self, part: &Part<'_>, asked: Intent, number: &mut u8) -> io::Result<Reply> {
         if let Some(refusal) = self.stays_on_one_node(part.text, &asked).await? {
             return Ok(refusal);
         }
-        let row_count = self.lane.lock().await.row_count.take().filter(|_| part.is_exact());
+        let row_count = self.backend.lock().await.row_count.take().filter(|_| part.is_exact());
         let replaced =
             row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
         let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
-        if let Asked::Bulk(tables) = &asked {
+        if let Intent::Bulk(tables) = &asked {
             return self.bulk(part, tables, &command, number).await;
         }
-        let is_alone = self.locks.is_none() && part.is_exact() && self.lane.lock().await.autocommits();
-        if is_alone && asked == Asked::Call && replaced.is_none() {
+        let is_alone = self.locks.is_none() && part.is_exact() && self.backend.lock().await.autocommits();
+        if is_alone && asked == Intent::Call && replaced.is_none() {
             let reply = self.change(part.text, true, number).await?;
             self.wrote = true;
             return Ok(reply);
         }
         if is_alone && self.executes_row_change(&asked).await? {
             self.wrote = true;
-            return self.lane.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
+            return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
         }
-        if asked == Asked::Lock {
+        if asked == Intent::Lock {
             self.before_lock(part.text).await?;
         }
         self.follow(part.text, &asked);
         let mut database = None;
         let inner = match asked {
-            Asked::Change(_) if !part.is_exact() => {
+            Intent::Change(_) if !part.is_exact() => {
                 return Ok(not_exact());
             }
-            Asked::Change(tables) => Some((part.text.to_owned(), tables)),
-            Asked::Prepare { name, text: of } => {
+            Intent::Change(tables) => Some((part.text.to_owned(), tables)),
+            Intent::Prepare { name, text: of } => {
                 if let Some(text) = self.value(&of).await? {
                     let database = self.value("DATABASE()").await?;
                     self.prepared.name(name, PreparedText { text, database });
                 }
                 None
             }
-            Asked::Execute(name) => self.prepared.named(&name).and_then(|prepared| {
+            Intent::Execute(name) => self.prepared.named(&name).and_then(|prepared| {
                 database = prepared.database;
                 self.as_change(prepared.text)
             }),
-            Asked::ExecuteText(of) => self.value(&of).await?.and_then(|inner| self.as_change(inner)),
+            Intent::ExecuteText(of) => self.value(&of).await?.and_then(|inner| self.as_change(inner)),
             _ => None,
         };
         match inner {
@@ -323,13 +324,13 @@ impl Client {
             Some((inner, tables)) if !self.is_temporary(&tables).await? => {
                 self.change_in(database, &inner, number).await
             }
-            _ => self.lane.lock().await.command(&command, Kind::Results).await,
+            _ => self.backend.lock().await.command(&command, Kind::Results).await,
         }
     }
 
     /// Whether it is EXECUTE of a row change that a rollback takes back whole.
-    async fn executes_row_change(&mut self, asked: &Asked) -> io::Result<bool> {
-        let Asked::Execute(name) = asked else { return Ok(false) };
+    async fn executes_row_change(&mut self, asked: &Intent) -> io::Result<bool> {
+        let Intent::Execute(name) = asked else { return Ok(false) };
         let Some(PreparedText { text, database }) = self.prepared.named(name) else { return Ok(false) };
         let change = crate::dml::change(&text, self.dialect);
         let Some(change) = change.filter(|_| SessionUse::of(&text, self.dialect).sets.is_empty()) else {
@@ -344,9 +345,9 @@ impl Client {
     }
 
     /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
-    fn suspects(&self, text: &str, asked: &Asked) -> Vec<Name> {
+    fn suspects(&self, text: &str, asked: &Intent) -> Vec<Name> {
         let names = self.shared.unreplicated.lock().unwrap_or_else(PoisonError::into_inner);
-        if names.is_empty() || !matches!(asked, Asked::Rows | Asked::Bulk(_)) {
+        if names.is_empty() || !matches!(asked, Intent::Rows | Intent::Bulk(_)) {
             return Vec::new();
         }
         let changed = crate::dml::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
@@ -354,7 +355,7 @@ impl Client {
     }
 
     /// The refusal of a row change whose rows the other nodes would not get.
-    async fn stays_on_one_node(&mut self, text: &str, asked: &Asked) -> io::Result<Option<Reply>> {
+    async fn stays_on_one_node(&mut self, text: &str, asked: &Intent) -> io::Result<Option<Reply>> {
         for (database, table) in self.suspects(text, asked) {
             let home = database.as_deref().map_or_else(|| "DATABASE()".to_owned(), hex_text);
             let engine = format!(
@@ -382,7 +383,7 @@ impl Client {
         }
         // LOCK TABLES does the first two itself. The triggers of the fence would wait for what they release.
         for sql in ["UNLOCK TABLES", "COMMIT", &format!("SET {OWN_SESSION} = 1")] {
-            self.lane.lock().await.ask(sql).await?;
+            self.backend.lock().await.ask(sql).await?;
         }
         let database = self.value("DATABASE()").await?;
         self.fence(locked_tables(text, self.dialect, database.as_deref())).await;
@@ -400,8 +401,8 @@ impl Client {
 
     /// A text that was prepared, where it changes definitions, and the tables concerned.
     fn as_change(&mut self, text: String) -> Option<(String, Vec<ObjectName>)> {
-        match asked(&text, self.dialect) {
-            Asked::Change(tables) => Some((text, tables)),
+        match classify(&text, self.dialect) {
+            Intent::Change(tables) => Some((text, tables)),
             other => {
                 self.follow(&text, &other);
                 None
@@ -411,7 +412,7 @@ impl Client {
 
     /// What an expression gives in the client's session.
     async fn value(&mut self, expression: &str) -> io::Result<Option<String>> {
-        let reply = self.lane.lock().await.values(&format!("SELECT {expression}")).await?;
+        let reply = self.backend.lock().await.values(&format!("SELECT {expression}")).await?;
         Ok(reply.into_iter().flatten().flatten().next())
     }
 
@@ -429,7 +430,7 @@ impl Client {
     async fn is_temporary_table(&mut self, database: Option<&str>, table: &str) -> io::Result<bool> {
         let database = database.map_or_else(String::new, |name| quote_name(name) + ".");
         let sql = format!("SHOW CREATE TABLE {database}{}", quote_name(table));
-        let rows = self.lane.lock().await.values(&sql).await?;
+        let rows = self.backend.lock().await.values(&sql).await?;
         let definition = rows.first().and_then(|row| row.get(1)).and_then(Option::as_deref);
         Ok(definition.is_some_and(|text| text.starts_with("CREATE TEMPORARY")))
     }
@@ -439,15 +440,15 @@ impl Client {
     async fn bulk(&mut self, part: &Part<'_>, tables: &[Name], command: &[u8], number: &mut u8) -> io::Result<Reply> {
         let alone = !self.wrote && self.locks.is_none() && part.is_exact();
         if alone
-            && !self.lane.lock().await.is_in_transaction()
+            && !self.backend.lock().await.is_in_transaction()
             && self.expected_rows(part.text).await? > ONE_TRANSACTION
             && self.is_for_any_session(part.text, tables).await?
         {
             return self.change(part.text, true, number).await;
         }
         self.wrote = true;
-        let begun = self.lane.lock().await.is_in_transaction();
-        let reply = self.lane.lock().await.command(command, Kind::Results).await?;
+        let begun = self.backend.lock().await.is_in_transaction();
+        let reply = self.backend.lock().await.command(command, Kind::Results).await?;
         if !reply.has_lost() {
             return Ok(reply);
         }
@@ -457,11 +458,11 @@ impl Client {
             let mut instead = self.change(part.text, true, number).await?;
             if begun && instead.error.is_none() {
                 // What comes next belongs to the client's transaction.
-                let mut lane = self.lane.lock().await;
+                let mut backend = self.backend.lock().await;
                 for sql in ["START TRANSACTION"].into_iter().chain(self.savepoints.iter().map(String::as_str)) {
-                    lane.ask(sql).await?;
+                    backend.ask(sql).await?;
                 }
-                instead.add_status(lane.state());
+                instead.add_status(backend.state());
             }
             return Ok(instead);
         }
@@ -483,7 +484,7 @@ impl Client {
     async fn expected_rows(&mut self, text: &str) -> io::Result<u64> {
         /// The place of `rows` in the answer to EXPLAIN.
         const ROWS: usize = 8;
-        let rows = self.lane.lock().await.values(&format!("EXPLAIN {text}")).await?;
+        let rows = self.backend.lock().await.values(&format!("EXPLAIN {text}")).await?;
         Ok(rows.iter().filter_map(|row| row.get(ROWS)?.as_ref()?.parse().ok()).max().unwrap_or(0))
     }
 
@@ -493,12 +494,12 @@ impl Client {
         let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
             return self.change(text, false, number).await;
         };
-        let entered = self.lane.lock().await.ask(&format!("USE {}", quote_name(&then))).await?;
+        let entered = self.backend.lock().await.ask(&format!("USE {}", quote_name(&then))).await?;
         if entered.error.is_some() {
             return Ok(entered);
         }
         let reply = self.change(text, false, number).await?;
-        self.lane.lock().await.ask(&format!("USE {}", quote_name(&now))).await?;
+        self.backend.lock().await.ask(&format!("USE {}", quote_name(&now))).await?;
         Ok(reply)
     }
 
@@ -509,14 +510,14 @@ impl Client {
         };
         let (reply, mut answer) = oneshot::channel();
         if self.locks.is_some() {
-            self.lane.lock().await.ask("UNLOCK TABLES").await?;
+            self.backend.lock().await.ask("UNLOCK TABLES").await?;
         }
         let change = Change {
             of_rows,
             wrote: self.wrote,
             sql: text.to_owned(),
             dialect: self.dialect,
-            lane: Arc::clone(&self.lane),
+            backend: Arc::clone(&self.backend),
             reply,
         };
         if self.shared.requests.send(Request::Change(change)).is_err() {
@@ -526,14 +527,14 @@ impl Client {
         loop {
             tokio::select! {
                 answer = &mut answer => {
-                    let mut lane = self.lane.lock().await;
+                    let mut backend = self.backend.lock().await;
                     if let Some(locks) = &self.locks {
-                        lock_again(&mut lane, locks, self.dialect).await?;
+                        lock_again(&mut backend, locks, self.dialect).await?;
                     }
                     // The change has committed it, unless the server could not read the change.
-                    self.wrote = (self.wrote || of_rows) && lane.is_in_transaction();
+                    self.wrote = (self.wrote || of_rows) && backend.is_in_transaction();
                     let mut answer = answer.unwrap_or_else(|_| closing());
-                    answer.add_status(lane.state());
+                    answer.add_status(backend.state());
                     return Ok(answer);
                 }
                 () = sleep_until(next) => {
@@ -543,8 +544,8 @@ impl Client {
                         *number = number.wrapping_add(1);
                     }
                     // The session may be the one that runs the change.
-                    if let Ok(mut lane) = self.lane.try_lock() {
-                        lane.keep_alive().await?;
+                    if let Ok(mut backend) = self.backend.try_lock() {
+                        backend.keep_alive().await?;
                     }
                 }
             }
@@ -557,12 +558,12 @@ impl Client {
             self.prepared.forget_last();
             return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE)).await;
         }
-        let reply = self.lane.lock().await.command(&message.payload, Kind::Prepared).await?;
+        let reply = self.backend.lock().await.command(&message.payload, Kind::Prepared).await?;
         if reply.error.is_none()
             && let Some(number) = reply.bytes.get(HEAD + 1..HEAD + 5).and_then(|four| four.try_into().ok())
         {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
-            let is_change = matches!(asked(&text, self.dialect), Asked::Change(_) | Asked::Bulk(_));
+            let is_change = matches!(classify(&text, self.dialect), Intent::Change(_) | Intent::Bulk(_));
             let database = if is_change { self.value("DATABASE()").await? } else { None };
             self.prepared.keep(u32::from_le_bytes(number), PreparedText { text, database });
         } else {
@@ -574,23 +575,23 @@ impl Client {
     async fn execute(&mut self, message: &Message) -> io::Result<()> {
         let (text, database) = self.prepared.numbered(&message.payload).map(|it| (it.text, it.database)).unzip();
         let database = database.flatten();
-        let found = text.as_deref().map_or(Asked::Other, |text| asked(text, self.dialect));
+        let found = text.as_deref().map_or(Intent::Other, |text| classify(text, self.dialect));
         // What was no UTF-8 has lost letters.
         let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
-        if matches!(found, Asked::Change(_)) && !is_exact {
+        if matches!(found, Intent::Change(_)) && !is_exact {
             return self.wire.send(&not_exact().counted_from(&mut message.next_number())).await;
         }
         if let Some(refusal) = self.stays_on_one_node(text.as_deref().unwrap_or_default(), &found).await? {
             return self.wire.send(&refusal.counted_from(&mut message.next_number())).await;
         }
-        if let (Some(text), Asked::Change(tables)) = (&text, &found)
+        if let (Some(text), Intent::Change(tables)) = (&text, &found)
             && !self.is_temporary(tables).await?
         {
             let mut number = message.next_number();
             let reply = self.change_in(database, text, &mut number).await?;
             return self.wire.send(&reply.counted_from(&mut number)).await;
         }
-        if let (Some(text), Asked::Bulk(tables), true) = (&text, &found, is_exact)
+        if let (Some(text), Intent::Bulk(tables), true) = (&text, &found, is_exact)
             && self.value("DATABASE()").await? == database
         {
             let mut number = message.next_number();
@@ -609,7 +610,7 @@ impl Client {
         if self.is_fenced && self.locks.is_none() {
             self.fence(Vec::new()).await;
         }
-        if self.wrote && !self.lane.lock().await.is_in_transaction() {
+        if self.wrote && !self.backend.lock().await.is_in_transaction() {
             self.wrote = false;
             let _ = self.shared.requests.send(Request::Recorded);
         }
@@ -618,19 +619,19 @@ impl Client {
 
     /// Passes a command to the node, and its answer back, as they are.
     async fn pass(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
-        let mut lane = self.lane.lock().await;
-        lane.row_count = None;
-        lane.wire.send(&message.packets()).await?;
-        let Some(mut answer) = Response::new(kind, Form { short: lane.agreed.short }) else { return Ok(()) };
-        let ended = pump(&mut lane.wire, &mut self.wire, &mut answer).await;
-        lane.status = answer.status.unwrap_or(lane.status);
+        let mut backend = self.backend.lock().await;
+        backend.row_count = None;
+        backend.wire.send(&message.packets()).await?;
+        let Some(mut answer) = Response::new(kind, Form { short: backend.agreed.short }) else { return Ok(()) };
+        let ended = pump(&mut backend.wire, &mut self.wire, &mut answer).await;
+        backend.status = answer.status.unwrap_or(backend.status);
         ended
     }
 }
 
 /// Locks the tables again that LOCK TABLES has named, those that are still there.
-async fn lock_again(lane: &mut Lane, locks: &str, dialect: Dialect) -> io::Result<()> {
-    if lane.ask(locks).await?.error.is_none() {
+async fn lock_again(backend: &mut BackendConnection, locks: &str, dialect: Dialect) -> io::Result<()> {
+    if backend.ask(locks).await?.error.is_none() {
         return Ok(());
     }
     let tokens = sql::tokens(locks, dialect);
@@ -638,12 +639,12 @@ async fn lock_again(lane: &mut Lane, locks: &str, dialect: Dialect) -> io::Resul
     for table in tokens.get(2..).unwrap_or_default().split(|token| token.kind == TokenKind::Punct(b',')) {
         let [first, .., last] = table else { continue };
         let table = &locks[first.span.start as usize..last.span.end as usize];
-        if lane.ask(&format!("LOCK TABLES {table}")).await?.error.is_none() {
+        if backend.ask(&format!("LOCK TABLES {table}")).await?.error.is_none() {
             there.push(table);
         }
     }
     if !there.is_empty() {
-        lane.ask(&format!("LOCK TABLES {}", there.join(", "))).await?;
+        backend.ask(&format!("LOCK TABLES {}", there.join(", "))).await?;
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use backend::{Lane, Reply};
+pub(crate) use backend::{BackendConnection, Reply};
 
 use crate::config::{Node, Tls};
 use crate::sql::{Dialect, TableName};
@@ -57,7 +57,7 @@ pub struct Change {
     /// How the session reads it.
     pub dialect: Dialect,
     /// The client's session, which does nothing else meanwhile.
-    pub lane: Arc<tokio::sync::Mutex<Lane>>,
+    pub backend: Arc<tokio::sync::Mutex<BackendConnection>>,
     reply: oneshot::Sender<Reply>,
 }
 

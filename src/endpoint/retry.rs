@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::backend::{Lane, Reply};
+use super::backend::{BackendConnection, Reply};
 use super::response::{AUTOCOMMIT, IN_TRANSACTION};
 use crate::server_error;
 
@@ -21,7 +21,7 @@ impl Reply {
     }
 }
 
-impl Lane {
+impl BackendConnection {
     /// Whether the next statement commits by itself.
     pub(super) fn autocommits(&self) -> bool {
         self.status & (AUTOCOMMIT | IN_TRANSACTION) == AUTOCOMMIT

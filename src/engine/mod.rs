@@ -14,7 +14,7 @@ pub mod upgrade;
 pub mod usage;
 
 pub(crate) use apply::may_begin;
-pub use apply::resume::lost_members::Gone;
+pub use apply::resume::lost_members::LostMembers;
 pub(crate) use apply::resume::remaining::remaining;
 pub use apply::resume::remaining::{Remaining, Way};
 pub use apply::resume::take_over::{forget, take_over};

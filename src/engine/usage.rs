@@ -81,11 +81,11 @@ pub async fn uses(
     }));
     let digests = digests(connector, settings, &needles(&wanted)).await;
     let mut finder = Finder::new(&wanted, &known, dialect, &asked.table.database.to_lowercase());
-    digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
+    digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
     answer.places = digests.places;
     answer.blind.extend(digests.blind);
     for file in files {
-        answer.places.push(read_queries(file, read, &mut |seen, source| finder.look(seen, source))?);
+        answer.places.push(read_queries(file, read, &mut |seen, source| finder.match_query(seen, source))?);
     }
     answer.queries = finder.end();
     if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
@@ -236,7 +236,7 @@ pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
 /// The digests that hold one of these names, from every node and every balancer that keeps some.
 pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
     let mut all = Digests::default();
-    let nodes = connector.look_at_all(async |session| of_node(session, names).await).await;
+    let nodes = connector.observe_all(async |session| of_node(session, names).await).await;
     for (node, seen) in connector.nodes().iter().zip(nodes) {
         let source = format!("performance_schema on {}", node.name);
         match seen {
@@ -367,7 +367,7 @@ async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
         ),
     };
     let of_nodes = connector
-        .look_at_all(async |session| {
+        .observe_all(async |session| {
             let on = "SELECT @@userstat, CAST(UNIX_TIMESTAMP() - variable_value AS SIGNED) \
                       FROM information_schema.global_status WHERE variable_name = 'UPTIME'";
             let on = session.query(on).await?;

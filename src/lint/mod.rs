@@ -63,7 +63,7 @@ pub fn lint_in(
     settings: &Settings,
     turn: HistoryAccess<'_>,
 ) -> Vec<Finding> {
-    let mut findings = look(path, text, context, settings, turn);
+    let mut findings = lint_text(path, text, context, settings, turn);
     findings.retain(|finding| !finding.quiet);
     deduplicate::fold(text, &mut findings);
     findings
@@ -90,7 +90,7 @@ pub fn pass(path: &str, text: &str, context: &Context, turn: HistoryAccess<'_>) 
 const MOST_PLACEHOLDERS: usize = 20;
 
 /// The same as [`lint_in`], with the findings that are there for their rewrites only.
-fn look(path: &str, text: &str, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
+fn lint_text(path: &str, text: &str, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
     if let Some(program) = program(path) {
         turn(&mut History::doubt_all);
         return not_read(&program, path, text, context, settings);

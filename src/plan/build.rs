@@ -1,4 +1,4 @@
-//! Drafts, facts and a policy become a plan.
+//! Analyses, facts and a policy become a plan.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +7,20 @@ use super::facts::{TableFacts, TableName};
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
-    Amount, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Draft, Estimate, Job, Keeps, LateCheck, Method,
-    ONE_TRANSACTION, Part, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork, Situation,
-    Split, SplitStatement, TRIGGER_FAILS, TableGuards, backfill, copy_seconds, decide, passes, roll_seconds, seconds,
+    Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Estimate, Job, Keeps, LateCheck,
+    Method, ONE_TRANSACTION, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork,
+    Situation, Split, SplitStatement, StatementRole, TRIGGER_FAILS, TableGuards, backfill, copy_seconds, decide,
+    passes, roll_seconds, seconds,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
 
-/// Decides on every draft.
-pub fn build(drafts: Vec<Draft>, situation: &Situation<'_>) -> Plan {
-    let watching: Vec<Draft> = drafts.iter().filter(|draft| !draft.backfill.watches.is_empty()).cloned().collect();
-    let mut statements: Vec<PlannedStatement> = drafts.into_iter().map(|draft| planned(draft, situation)).collect();
+/// Decides on every analysis.
+pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
+    let watching: Vec<Analysis> =
+        analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
+    let mut statements: Vec<PlannedStatement> =
+        analyses.into_iter().map(|analysis| planned(analysis, situation)).collect();
     backfill::watches(&watching, &mut statements, situation);
     let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
     Plan {
@@ -39,85 +42,85 @@ pub fn build(drafts: Vec<Draft>, situation: &Situation<'_>) -> Plan {
     }
 }
 
-fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
+fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     // What does not fit the table or its rows must be repaired, whatever way is taken.
-    let refusing = draft.refusing();
-    let fits = refusing.is_empty() && !situation.obstacles.contains_key(&draft.index);
-    let size = size(&draft, situation);
-    let mut decision = verdict(&draft, size, situation);
+    let refusing = analysis.refusing();
+    let fits = refusing.is_empty() && !situation.obstacles.contains_key(&analysis.index);
+    let size = size(&analysis, situation);
+    let mut decision = verdict(&analysis, size, situation);
     if decision.method == Method::Refuse && fits {
-        decision.reasons.extend(why_not_online(&draft, situation));
+        decision.reasons.extend(why_not_online(&analysis, situation));
     }
-    let estimate = price(&draft, size, decision.method, situation);
-    let split = split(&draft, size, situation);
-    let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&draft, size));
-    let rows = draft.backfill.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork {
+    let estimate = price(&analysis, size, decision.method, situation);
+    let split = split(&analysis, size, situation);
+    let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&analysis, size));
+    let rows = analysis.backfill.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork {
         whole_up_to,
         large,
         ..rows
     });
-    let mut destroys = data_loss::measured(draft.data.destroys, situation);
+    let mut destroys = data_loss::measured(analysis.data.destroys, situation);
     if let Some(first) = destroys.first_mut() {
-        first.not_kept = draft.data.not_kept;
+        first.not_kept = analysis.data.not_kept;
     }
     let mut reasons: Vec<Reason> = destroys.iter().map(Destroyed::reason).collect();
-    if draft.part == Part::Change {
-        reasons.extend(draft.judgement.reasons);
+    if analysis.role == StatementRole::Change {
+        reasons.extend(analysis.judgement.reasons);
     }
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
-    if draft.part_of.of > 1 && draft.data.keeps.is_empty() && draft.effect.kind != Kind::DropTable {
-        reasons.insert(0, taken_apart(draft.part_of));
+    if analysis.part_of.of > 1 && analysis.data.keeps.is_empty() && analysis.effect.kind != Kind::DropTable {
+        reasons.insert(0, taken_apart(analysis.part_of));
     }
-    reasons.splice(0..0, draft.data.keeps.iter().map(Keeps::reason));
+    reasons.splice(0..0, analysis.data.keeps.iter().map(Keeps::reason));
     let roll_is_the_matter = decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE);
     // Why it is refused matters more than what the server would have done.
     let first = if decision.method == Method::Refuse { 0 } else { reasons.len() };
     reasons.splice(first..first, decision.reasons);
     if decision.method != Method::Refuse {
-        reasons.extend(draft.limits);
+        reasons.extend(analysis.limits);
     }
-    reasons.extend(draft.backfill.seeds_ids.then(id_steps));
+    reasons.extend(analysis.backfill.seeds_ids.then(id_steps));
     if roll_is_the_matter {
-        reasons.extend(draft.methods.rolling.why);
+        reasons.extend(analysis.methods.rolling.why);
     }
-    let copy = draft.methods.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
-    let new_column = draft.methods.new_column.filter(|_| decision.method == Method::NewColumn);
-    let guarded = draft.effect.tables.first().filter(|_| decision.guarded);
-    let guards = guarded.and_then(|table| TableGuards::of(table, &draft.methods.rolling.guards, situation.home));
-    let mut late_checks = draft.data.late_checks;
+    let copy = analysis.methods.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
+    let shadow_column = analysis.methods.shadow_column.filter(|_| decision.method == Method::ShadowColumn);
+    let guarded = analysis.effect.tables.first().filter(|_| decision.guarded);
+    let guards = guarded.and_then(|table| TableGuards::of(table, &analysis.methods.rolling.guards, situation.home));
+    let mut late_checks = analysis.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Clients may have written such a row since, until the triggers were there.
         let what = "values that fit only one of the two schemas".to_owned();
-        late_checks.extend(draft.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
+        late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
     }
     let mut alternatives = decision.alternatives;
-    if decision.method == Method::Refuse && draft.part == Part::Change && fits {
-        alternatives.splice(0..0, draft.methods.alternatives);
-    } else if decision.method == Method::NewColumn {
+    if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
+        alternatives.splice(0..0, analysis.methods.alternatives);
+    } else if decision.method == Method::ShadowColumn {
         // It would be done in a moment.
-        alternatives.extend(draft.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
+        alternatives.extend(analysis.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
     PlannedStatement {
-        index: draft.index,
-        execute: match (&copy, &new_column) {
+        index: analysis.index,
+        execute: match (&copy, &shadow_column) {
             (Some(copy), _) => copy.command(),
             (_, Some(new)) => new.texts(),
-            _ if draft.part == Part::Change => {
-                let lifted = draft.methods.lift_at.filter(|_| decision.method == Method::Toi);
-                lifted.map_or(draft.judgement.execute.clone(), |at| without_limit(&draft.judgement.execute, at))
+            _ if analysis.role == StatementRole::Change => {
+                let lifted = analysis.methods.lift_at.filter(|_| decision.method == Method::Toi);
+                lifted.map_or(analysis.judgement.execute.clone(), |at| without_limit(&analysis.judgement.execute, at))
             }
-            _ => draft.source.sql.clone(),
+            _ => analysis.source.sql.clone(),
         },
-        source: draft.source,
-        effect: draft.effect,
-        idempotence: draft.idempotence,
+        source: analysis.source,
+        effect: analysis.effect,
+        idempotence: analysis.idempotence,
         destroys,
-        keeps: draft.data.keeps,
-        algorithm: draft.judgement.algorithm,
-        lock: draft.judgement.lock,
-        rehearsal: draft.rehearsal,
-        rsu: draft.methods.rolling.compatibility,
+        keeps: analysis.data.keeps,
+        algorithm: analysis.judgement.algorithm,
+        lock: analysis.judgement.lock,
+        rehearsal: analysis.rehearsal,
+        rsu: analysis.methods.rolling.compatibility,
         method: decision.method,
         reasons,
         decided_by,
@@ -126,22 +129,22 @@ fn planned(draft: Draft, situation: &Situation<'_>) -> PlannedStatement {
         alternatives,
         estimate,
         split,
-        way_back: draft.way_back,
-        conversion_window: draft
+        rollback: analysis.rollback,
+        conversion_window: analysis
             .methods
             .rolling
             .window
             .filter(|_| decision.method == Method::Rsu)
             .map(ConversionWindow::from),
         guards,
-        new_column,
+        shadow_column,
         copy,
         late_checks,
-        again: Vec::new(),
+        sweeps: Vec::new(),
         watches: Vec::new(),
-        dependents: draft.dependents,
+        dependents: analysis.dependents,
         rows,
-        idle: matches!(draft.part, Part::Session | Part::LeftOut(_)),
+        idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
     }
 }
 
@@ -186,29 +189,29 @@ pub(crate) fn whole_up_to(policy: &Policy) -> u64 {
 }
 
 /// Whether a row change may change more rows than one write set should ever hold.
-fn is_large(draft: &Draft, size: Size) -> bool {
-    !draft.backfill.few && !draft.data.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
+fn is_large(analysis: &Analysis, size: Size) -> bool {
+    !analysis.backfill.few && !analysis.data.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
 }
 
 /// A statement that changes rows runs in its place, unless it would be one huge transaction.
-fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
+fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
-    if draft.data.weighs.is_none() && !draft.backfill.few && situation.rolling != Rolling::Offline {
+    if analysis.data.weighs.is_none() && !analysis.backfill.few && situation.rolling != Rolling::Offline {
         let text =
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
         return decision(Method::Refuse, "rows-unread", text);
     }
-    let parts = draft.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+    let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
     // When a small table is joined with a large one, a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
-    let others = draft.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
+    let others = analysis.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
     let divided = parts.is_some() && !lopsided;
-    let work = draft.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
+    let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
-    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !draft.data.fresh) {
-        Some(rows) if is_large(draft, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
-            let why = match &draft.backfill.whole {
+    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !analysis.data.fresh) {
+        Some(rows) if is_large(analysis, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
+            let why = match &analysis.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
                 Some(why) => why,
                 None => "it stands between BEGIN and COMMIT",
@@ -219,7 +222,7 @@ fn of_rows(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
             );
             Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
         }
-        Some(_) if divided && !draft.backfill.few => decision(
+        Some(_) if divided && !analysis.backfill.few => decision(
             Method::Rows,
             "rows-in-parts",
             "It changes rows on one node in service, in small transactions along the primary key, each exactly once.",
@@ -250,12 +253,12 @@ struct Size {
     guessed: bool,
 }
 
-fn size(draft: &Draft, situation: &Situation<'_>) -> Size {
-    let facts: Option<Vec<&TableFacts>> = if draft.data.drops.is_empty() {
-        let tables = draft.data.weighs.as_ref();
+fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
+    let facts: Option<Vec<&TableFacts>> = if analysis.data.drops.is_empty() {
+        let tables = analysis.data.weighs.as_ref();
         tables.and_then(|tables| tables.iter().map(|table| situation.sizes.get(table)).collect())
     } else {
-        let dropped = |table: &TableName| draft.data.drops.contains(&table.database);
+        let dropped = |table: &TableName| analysis.data.drops.contains(&table.database);
         let there = situation.sizes.iter().filter(|(table, _)| dropped(table)).map(|(_, facts)| facts);
         (situation.rolling != Rolling::Offline).then(|| there.collect())
     };
@@ -288,11 +291,11 @@ fn job_on(job: &Job, size: Size) -> Job {
 const CLEARLY: f64 = 0.8;
 
 /// The statement in parts, priced; `None` where that gains nothing on a table of this size.
-fn split(draft: &Draft, size: Size, situation: &Situation<'_>) -> Option<Split> {
-    if draft.methods.split.is_empty() || !draft.fits() {
+fn split(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Option<Split> {
+    if analysis.methods.split.is_empty() || !analysis.fits() {
         return None;
     }
-    let statements: Vec<SplitStatement> = draft
+    let statements: Vec<SplitStatement> = analysis
         .methods
         .split
         .iter()
@@ -304,7 +307,7 @@ fn split(draft: &Draft, size: Size, situation: &Situation<'_>) -> Option<Split> 
         })
         .collect();
     let stall_seconds = statements.iter().map(|part| part.stall_seconds).sum::<Option<f64>>();
-    let whole_stall_seconds = node_seconds(&draft.job, size, situation);
+    let whole_stall_seconds = node_seconds(&analysis.job, size, situation);
     // If the size is unknown, comparing the algorithms is enough.
     let gains = stall_seconds.zip(whole_stall_seconds).is_none_or(|(parts, whole)| parts < CLEARLY * whole);
     gains.then_some(Split { statements, stall_seconds, whole_stall_seconds })
@@ -333,64 +336,64 @@ fn proposal(split: &Split) -> Reason {
     Reason::new("split", text)
 }
 
-fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
+fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let refuse = |reasons: Vec<Reason>| Decision::new(Method::Refuse, reasons);
     let note = |code: &str, text: &str| Decision::new(Method::Toi, vec![Reason::new(code, text)]);
-    match &draft.part {
-        Part::Foreign(reason) => return refuse(vec![reason.clone()]),
-        Part::Session => {
+    match &analysis.role {
+        StatementRole::Unsupported(reason) => return refuse(vec![reason.clone()]),
+        StatementRole::Session => {
             return note(
                 "session-only",
                 "It sets up the session for the statements after it. Nothing is sent to the cluster for it alone.",
             );
         }
-        Part::LeftOut(why) => return note("left-out", why),
-        Part::Rows => {
-            let obstacles = situation.obstacles.get(&draft.index);
-            return obstacles.map_or_else(|| of_rows(draft, size, situation), |obstacles| in_the_way(obstacles));
+        StatementRole::LeftOut(why) => return note("left-out", why),
+        StatementRole::Rows => {
+            let obstacles = situation.obstacles.get(&analysis.index);
+            return obstacles.map_or_else(|| of_rows(analysis, size, situation), |obstacles| in_the_way(obstacles));
         }
-        Part::Change => {}
+        StatementRole::Change => {}
     }
-    if !draft.fits() {
+    if !analysis.fits() {
         // The judgement says so already.
         return refuse(Vec::new());
     }
-    if let Some(obstacles) = situation.obstacles.get(&draft.index) {
+    if let Some(obstacles) = situation.obstacles.get(&analysis.index) {
         return in_the_way(obstacles);
     }
-    if draft.backfill.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
+    if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in parts.";
         return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
     }
-    let stays_here = draft.methods.stays_here.clone().map(|mut why| {
-        if runs_triggers(draft, situation.sizes) {
+    let stays_here = analysis.methods.stays_here.clone().map(|mut why| {
+        if runs_triggers(analysis, situation.sizes) {
             why.text
                 .push_str(" An UPDATE on one node avoids that, and would run the triggers of the table for each row.");
         }
         why
     });
-    let facts = draft.effect.tables.first().and_then(|table| situation.sizes.get(table));
-    let without_triggers = facts.filter(|_| !draft.has_triggers(situation.sizes));
-    let stall_seconds = node_seconds(&draft.job, size, situation);
+    let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
+    let without_triggers = facts.filter(|_| !analysis.has_triggers(situation.sizes));
+    let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     decide(&Question {
         // On an empty table every statement is as short as it gets.
-        metadata_only: draft.judgement.moves == Moves::Nothing || draft.data.empty,
+        metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
         stays_here: stays_here.as_ref(),
-        zone_use: draft.methods.zone_use.as_ref(),
-        shortest: stall_seconds.filter(|_| draft.data.empty).unwrap_or(shortest),
-        rsu: &draft.methods.rolling.compatibility,
-        promises: &draft.methods.rolling.promises,
-        rejections: &draft.methods.rolling.rejections,
-        roll_seconds: price(draft, size, Method::Rsu, situation).total_seconds,
-        unguardable: situation.unguardable.get(&draft.index),
-        misfits: situation.misfits.get(&draft.index),
-        new_column: draft.methods.new_column.is_some()
-            && !situation.unguardable.contains_key(&draft.index)
+        zone_use: analysis.methods.zone_use.as_ref(),
+        shortest: stall_seconds.filter(|_| analysis.data.empty).unwrap_or(shortest),
+        rsu: &analysis.methods.rolling.compatibility,
+        promises: &analysis.methods.rolling.promises,
+        rejections: &analysis.methods.rolling.rejections,
+        roll_seconds: price(analysis, size, Method::Rsu, situation).total_seconds,
+        unguardable: situation.unguardable.get(&analysis.index),
+        misfits: situation.misfits.get(&analysis.index),
+        shadow_column: analysis.methods.shadow_column.is_some()
+            && !situation.unguardable.contains_key(&analysis.index)
             && without_triggers.is_some(),
         // A table that the plan itself makes is empty: there is nothing to copy.
-        copy: draft.methods.copy.as_ref().filter(|_| !draft.data.fresh),
+        copy: analysis.methods.copy.as_ref().filter(|_| !analysis.data.fresh),
         copies: without_triggers.and_then(|facts| facts.referred_by.is_empty().then_some(situation.copies)),
         toi: Estimate { stall_seconds, ..Estimate::default() },
         uncertainty: situation.rates.uncertainty(),
@@ -401,13 +404,13 @@ fn verdict(draft: &Draft, size: Size, situation: &Situation<'_>) -> Decision {
     })
 }
 
-fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
+fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
     // Measured on three nodes of one machine, pauses for clients and the other nodes included: some 20,000 rows a second. Rows that
     // get longer, as by a new column, take more than twice as long.
     #[allow(clippy::cast_precision_loss, reason = "an estimate")]
-    let in_parts = size.rows.map(|rows| rows as f64 / 20_000.0);
-    if draft.part == Part::Rows {
-        let total = in_parts.filter(|_| !draft.backfill.few).unwrap_or(0.01);
+    let in_chunks = size.rows.map(|rows| rows as f64 / 20_000.0);
+    if analysis.role == StatementRole::Rows {
+        let total = in_chunks.filter(|_| !analysis.backfill.few).unwrap_or(0.01);
         return Estimate {
             rows: size.rows,
             bytes: size.bytes,
@@ -416,10 +419,10 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
             ..Estimate::default()
         };
     }
-    if draft.part != Part::Change {
+    if analysis.role != StatementRole::Change {
         return Estimate { stall_seconds: Some(0.0), total_seconds: Some(0.0), ..Estimate::default() };
     }
-    let seconds = node_seconds(&draft.job, size, situation);
+    let seconds = node_seconds(&analysis.job, size, situation);
     let nodes = match situation.rolling {
         Rolling::Nodes(nodes) => nodes,
         Rolling::Offline => 3,
@@ -427,12 +430,12 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
     let (stall, total) = match method {
         // A drained node stalls no client.
         Method::Rsu => (Some(0.0), seconds.map(|ddl| roll_seconds(ddl, nodes, &situation.rates, situation.policy))),
-        Method::NewColumn => {
+        Method::ShadowColumn => {
             let swap = Job::default().overhead(&situation.rates.costs);
-            (Some(swap), in_parts.map(|fill| 2.5 * fill + 4.0 * swap))
+            (Some(swap), in_chunks.map(|fill| 2.5 * fill + 4.0 * swap))
         }
         Method::PtOsc => {
-            (Some(COPY_STALL_SECONDS), copy_seconds(&draft.job, size.amount, situation.memory, &situation.rates))
+            (Some(COPY_STALL_SECONDS), copy_seconds(&analysis.job, size.amount, situation.memory, &situation.rates))
         }
         Method::Toi | Method::Rows | Method::Refuse => (seconds, seconds),
     };
@@ -442,14 +445,14 @@ fn price(draft: &Draft, size: Size, method: Method, situation: &Situation<'_>) -
         stall_seconds: stall,
         total_seconds: total,
         node_seconds: seconds,
-        fixed_seconds: seconds.map(|_| job_on(&draft.job, size).overhead(&situation.rates.costs)),
-        typical: is_typical(draft, size, situation),
+        fixed_seconds: seconds.map(|_| job_on(&analysis.job, size).overhead(&situation.rates.costs)),
+        typical: is_typical(analysis, size, situation),
     }
 }
 
 /// Whether the statement is sure to do all the work that its estimate counts. Work on partitions counts the whole table.
-fn is_typical(draft: &Draft, size: Size, situation: &Situation<'_>) -> bool {
-    let whole = draft.judgement.certain && matches!(draft.judgement.moves, Moves::Keys | Moves::Rows);
-    let plain = |amount| draft.job.is_typical(amount, situation.memory, &situation.rates);
-    whole && draft.job.files <= 1 && !size.guessed && size.amount.is_some_and(plain)
+fn is_typical(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> bool {
+    let whole = analysis.judgement.certain && matches!(analysis.judgement.moves, Moves::Keys | Moves::Rows);
+    let plain = |amount| analysis.job.is_typical(amount, situation.memory, &situation.rates);
+    whole && analysis.job.files <= 1 && !size.guessed && size.amount.is_some_and(plain)
 }

@@ -21,17 +21,17 @@ mod title;
 mod types;
 pub(crate) mod writer;
 
-pub use analyze::analysis::{Apart, DataConcerned, Draft, Drafts, MethodFacts, PartOf, RowChangeFacts};
+pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
 pub(crate) use analyze::data_loss::{DATA_LOSS, thousands};
 pub(crate) use analyze::dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use analyze::dependents::{dependents, taken};
 pub(crate) use analyze::named_objects::routine;
 pub use analyze::named_objects::{Named, UnqualifiedName};
-pub use analyze::role::{Part, limits, part};
+pub use analyze::role::{StatementRole, limits, role};
 pub(crate) use analyze::role::{beyond_reading, lift_at};
 pub use analyze::row_origin::Rows;
-pub use analyze::texts::Drafter;
-pub(crate) use analyze::texts::{named_again, redraft};
+pub use analyze::texts::Analyzer;
+pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};
 pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
@@ -66,8 +66,8 @@ pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
 pub use seal::FORMAT;
 pub use situation::Situation;
 pub use types::{
-    Again, Basis, ColumnChange, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps,
-    LeftTable, Method, Override, Pass, Plan, PlannedStatement, Played, Replay, ReplayedUpdate, RowWork, ScratchResult,
-    SessionStep, Split, SplitStatement, StatementEffect, StatementSource, TableGuards, Watch, Writer,
+    Basis, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps, LeftTable, Method,
+    Override, Pass, Plan, PlannedStatement, Replay, ReplayedUpdate, RowWork, ScratchResult, ServerChoice, SessionStep,
+    ShadowColumn, Split, SplitStatement, StatementEffect, StatementSource, Sweep, TableGuards, Watch, Writer,
 };
 pub use writer::Failover;

@@ -33,7 +33,8 @@ pub enum Strategy {
     /// Node by node, while triggers keep the conditions.
     Guards,
     /// By columns that are filled beside the old ones.
-    NewColumn,
+    #[serde(rename = "new-column")]
+    ShadowColumn,
     /// By a copying tool.
     PtOsc,
 }
@@ -45,7 +46,7 @@ impl Strategy {
         ("split", Self::Split),
         ("rsu", Self::Rsu),
         ("guards", Self::Guards),
-        ("new-column", Self::NewColumn),
+        ("new-column", Self::ShadowColumn),
         ("pt-osc", Self::PtOsc),
     ];
 

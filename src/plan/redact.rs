@@ -15,7 +15,7 @@ impl Plan {
             hide(&mut statement.execute);
             statement.effect.operations.iter_mut().for_each(ClauseSummary::hide_details);
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
-            if let Some(way) = &mut statement.way_back {
+            if let Some(way) = &mut statement.rollback {
                 way.sql.iter_mut().for_each(hide);
             }
             statement.destroys.iter_mut().filter_map(|destroyed| destroyed.loss.keep.as_mut()).for_each(hide);
@@ -54,7 +54,7 @@ impl Plan {
                 copy.alter.clear();
                 copy.guards.clear();
             }
-            if let Some(way) = &mut statement.way_back {
+            if let Some(way) = &mut statement.rollback {
                 way.sql = None;
             }
         }

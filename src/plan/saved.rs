@@ -87,7 +87,7 @@ fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     let guards = statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));
     let watches = statement.watches.iter().flat_map(|watch| &watch.triggers);
     let triggers: Vec<&str> = guards.chain(watches).map(|trigger| trigger.create.as_str()).collect();
-    let sweeps: Vec<&str> = statement.again.iter().map(|sweep| sweep.sql.as_str()).collect();
+    let sweeps: Vec<&str> = statement.sweeps.iter().map(|sweep| sweep.sql.as_str()).collect();
     [
         ("method", statement.method.name().to_owned()),
         ("text", statement.execute.clone()),
@@ -95,6 +95,6 @@ fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
         ("triggers", or_none(Some(triggers.join("; ")))),
         ("repeated backfill", or_none(Some(sweeps.join("; ")))),
         ("conversion window", or_none(statement.conversion_window.as_ref().map(|window| window.setting.clone()))),
-        ("rollback", or_none(statement.way_back.as_ref().and_then(|rollback| rollback.sql.clone()))),
+        ("rollback", or_none(statement.rollback.as_ref().and_then(|rollback| rollback.sql.clone()))),
     ]
 }

@@ -9,7 +9,7 @@ use super::facts::TableName;
 use super::{LateCheck, Need, Policy, Rates, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
-use crate::dml::{Parts, Routine};
+use crate::dml::{Chunks, Routine};
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
 
@@ -23,7 +23,7 @@ pub enum Method {
     Rsu,
     /// A column is filled beside the old one, and takes its name everywhere at once.
     #[serde(rename = "NEW-COLUMN")]
-    NewColumn,
+    ShadowColumn,
     /// Percona Toolkit's pt-online-schema-change copies the table, and the run swaps the copy in.
     #[serde(rename = "PT-OSC")]
     PtOsc,
@@ -39,7 +39,7 @@ impl Method {
         match self {
             Self::Toi => "TOI",
             Self::Rsu => "RSU",
-            Self::NewColumn => "NEW-COLUMN",
+            Self::ShadowColumn => "NEW-COLUMN",
             Self::PtOsc => "PT-OSC",
             Self::Rows => "ROWS",
             Self::Refuse => "REFUSE",
@@ -48,7 +48,7 @@ impl Method {
 
     /// Whether rows are copied while clients work, before one statement puts the copy in the old one's place.
     pub(crate) const fn swaps(self) -> bool {
-        matches!(self, Self::NewColumn | Self::PtOsc)
+        matches!(self, Self::ShadowColumn | Self::PtOsc)
     }
 }
 
@@ -115,7 +115,7 @@ impl From<ddl::Window> for ConversionWindow {
 
 /// An UPDATE that sweeps a whole table, and changes only the rows that are not as it wants them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Again {
+pub struct Sweep {
     /// The number of the statement that it repeats, the last one of several.
     pub statement: usize,
     /// The numbers of all of them.
@@ -125,7 +125,7 @@ pub struct Again {
     pub sql: String,
     /// How it is run in parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parts: Option<Parts>,
+    pub parts: Option<Chunks>,
 }
 
 /// A statement that runs in the session of the migration and changes no row: a SET, a query, or a check of what the plan has assumed.
@@ -143,7 +143,7 @@ pub struct SessionStep {
 
 /// A change of columns by new ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ColumnChange {
+pub struct ShadowColumn {
     /// The table.
     pub table: TableName,
     /// A column that changes.
@@ -157,7 +157,7 @@ pub struct ColumnChange {
     /// Fills the hidden columns where they are not in step.
     pub fill: String,
     /// How that is run in parts.
-    pub parts: Parts,
+    pub parts: Chunks,
     /// Swaps the names.
     pub swap: String,
     /// Drops the hidden columns.
@@ -227,7 +227,7 @@ pub struct StatementEffect {
 pub struct ScratchResult {
     /// What a server did on an empty copy of the table; `algorithm` and `lock` are what the plan counts on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub on_empty_copy: Option<Played>,
+    pub on_empty_copy: Option<ServerChoice>,
     /// The tables that it leaves, as a server showed them on empty copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaves: Vec<LeftTable>,
@@ -300,8 +300,8 @@ pub struct PlannedStatement {
     /// What it will cost.
     pub estimate: Estimate,
     /// How to undo it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub way_back: Option<ddl::WayBack>,
+    #[serde(rename = "way_back", default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<ddl::Rollback>,
     /// The conversion window that a roll of this statement needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversion_window: Option<ConversionWindow>,
@@ -312,8 +312,8 @@ pub struct PlannedStatement {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
     /// Only in stored plans of format 2: UPDATEs that were to sweep the table before it. They can damage rows, and are not run.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub again: Vec<Again>,
+    #[serde(rename = "again", default, skip_serializing_if = "Vec::is_empty")]
+    pub sweeps: Vec<Sweep>,
     /// The triggers that watch the writes of clients until it has run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub watches: Vec<Watch>,
@@ -327,8 +327,8 @@ pub struct PlannedStatement {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
     /// What is done where the method is NEW-COLUMN.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub new_column: Option<ColumnChange>,
+    #[serde(rename = "new_column", default, skip_serializing_if = "Option::is_none")]
+    pub shadow_column: Option<ShadowColumn>,
     /// What the copying tool is asked for, where the method is PT-OSC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<TableCopy>,
@@ -490,7 +490,7 @@ impl Plan {
             (&one.source.sql, &one.execute, one.method) == (&other.source.sql, &other.execute, other.method)
                 && one.source.database == other.source.database
                 && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
-                && (&one.copy, &one.way_back) == (&other.copy, &other.way_back)
+                && (&one.copy, &one.rollback) == (&other.copy, &other.rollback)
         };
         self.passes == other.passes
             && self.statements.len() == other.statements.len()
@@ -611,7 +611,7 @@ pub struct Destroyed {
 
 /// How a server ran a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Played {
+pub struct ServerChoice {
     /// What it used.
     pub algorithm: Algorithm,
     /// The weakest lock that it took for that; `None` where the grammar takes no LOCK.
@@ -625,7 +625,7 @@ pub struct RowWork {
     pub unit: usize,
     /// How it can be run in parts, along a primary key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parts: Option<Parts>,
+    pub parts: Option<Chunks>,
     /// It needs what an earlier statement of its session left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_session: bool,
@@ -654,7 +654,7 @@ impl RowWork {
     }
 
     /// A transaction of its own for each part.
-    pub(crate) fn in_parts(unit: usize, parts: Parts) -> Self {
+    pub(crate) fn in_chunks(unit: usize, parts: Chunks) -> Self {
         Self { unit, parts: Some(parts), ..Self::default() }
     }
 }
@@ -695,5 +695,5 @@ pub struct ReplayedUpdate {
     /// The text.
     pub sql: String,
     /// Where keys are put into it.
-    pub parts: Parts,
+    pub parts: Chunks,
 }

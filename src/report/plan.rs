@@ -206,7 +206,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     let mixes = match statement.method {
         Method::Rsu | Method::Refuse => true,
         Method::Toi => statement.rsu.verdict == ddl::Verdict::Unsafe,
-        Method::NewColumn | Method::PtOsc | Method::Rows => false,
+        Method::ShadowColumn | Method::PtOsc | Method::Rows => false,
     };
     if mixes {
         for condition in &statement.rsu.conditions {
@@ -223,7 +223,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     for alternative in &statement.alternatives {
         item(page, style, "instead", &alternative.code, &alternative.text);
     }
-    if let Some(back) = &statement.way_back {
+    if let Some(back) = &statement.rollback {
         let text = match &back.sql {
             Some(sql) => format!("{sql}  ({})", back.text),
             None => back.text.clone(),

@@ -12,7 +12,7 @@ use crate::event::{EVENT_VERSION, Event, Seconds, Stamped, UpgradeEvent};
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen, healthy};
-use crate::plan::{Drafter, Keeping, Policy, Rolling, Situation, build};
+use crate::plan::{Analyzer, Keeping, Policy, Rolling, Situation, build};
 use crate::run::{self, Ending, Outcome};
 
 const PAGE: Style = Style::plain(120);
@@ -42,9 +42,9 @@ fn planned(sql: &str) -> String {
         ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
     };
     let texts = [Text::new("change.sql", sql)];
-    let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile };
-    let drafts = drafter.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap();
-    let plan = build(drafts.statements, &situation);
+    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile };
+    let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap();
+    let plan = build(analyses.statements, &situation);
     let findings = [Finding {
         check: "disk-space".to_owned(),
         verdict: Verdict::Warned,

@@ -29,7 +29,7 @@ pub enum Action {
         node: usize,
     },
     /// Looks whether the cluster can spare the node now: the checks of the stage before each node. Changes nothing.
-    Vet {
+    Preflight {
         /// The node.
         node: usize,
     },
@@ -118,7 +118,7 @@ impl Action {
             self,
             Self::Survey
                 | Self::Pause { .. }
-                | Self::Vet { .. }
+                | Self::Preflight { .. }
                 | Self::Compare { .. }
                 | Self::Settle { .. }
                 | Self::Clear
@@ -131,7 +131,7 @@ impl Action {
             self,
             Self::Survey
                 | Self::Pause { .. }
-                | Self::Vet { .. }
+                | Self::Preflight { .. }
                 | Self::Drain { .. }
                 | Self::Release { .. }
                 | Self::Settle { .. }
@@ -145,7 +145,7 @@ impl Action {
     pub fn node(&self) -> Option<usize> {
         match self {
             Self::Shield { node }
-            | Self::Vet { node }
+            | Self::Preflight { node }
             | Self::Drain { node }
             | Self::Desync { node }
             | Self::Begin { node, .. }
@@ -170,7 +170,7 @@ impl Action {
             Self::Guard => "guard",
             Self::Unguard => "unguard",
             Self::Shield { .. } => "shield",
-            Self::Vet { .. } => "vet",
+            Self::Preflight { .. } => "vet",
             Self::Drain { .. } => "drain",
             Self::Desync { .. } => "desync",
             Self::Begin { .. } => "begin",

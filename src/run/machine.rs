@@ -3,7 +3,7 @@
 use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
-use super::rollback::{back_over_what_left_no_trace, retreat};
+use super::rollback::{back_over_what_left_no_trace, roll_back_or_stop};
 use super::state::Flight;
 use super::survey::absorb;
 use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind, Goal, Input, Place, RunPlan, State};
@@ -146,7 +146,7 @@ impl Machine {
         match action {
             Action::Drain { node } => {
                 state.nodes[*node].place = Place::Leaving;
-                state.now.vetted = None;
+                state.now.passed_preflight = None;
                 if self.plan.writer == Some(*node) {
                     state.nodes.iter_mut().enumerate().for_each(|(other, it)| it.stands_in = other != *node);
                 }
@@ -205,7 +205,7 @@ impl Machine {
                 let waits = fault.kind == FaultKind::Refused;
                 state.blame(fault);
                 if state.goal != Goal::Stop {
-                    state.goal = if already_back || waits { Goal::Stop } else { retreat(&self.plan, state) };
+                    state.goal = if already_back || waits { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
                 }
             }
             // The end may have come before the kill: the survey finds out, and forgets the flight.
@@ -225,7 +225,11 @@ impl Machine {
             // What it has left is looked at, and removed.
             (Action::Copy | Action::ChangeRows, Answer::Cancelled) => state.now.surveyed = false,
             (
-                Action::Drain { .. } | Action::Survey | Action::Settle { .. } | Action::Clear | Action::Vet { .. },
+                Action::Drain { .. }
+                | Action::Survey
+                | Action::Settle { .. }
+                | Action::Clear
+                | Action::Preflight { .. },
                 Answer::Cancelled,
             ) => {
                 state.now.settling = None;
@@ -249,7 +253,8 @@ impl Machine {
                 state.now.attempts += 1;
                 if state.now.attempts >= ATTEMPTS && state.goal != Goal::Stop {
                     state.blame(fault);
-                    state.goal = if state.goal == Goal::Back { Goal::Stop } else { retreat(&self.plan, state) };
+                    state.goal =
+                        if state.goal == Goal::Back { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
                 }
             }
         }
@@ -313,7 +318,7 @@ impl Machine {
         match action {
             // The node may be on its way out or not: it is put back into service either way. Some of the triggers may be there: they go before
             // the run ends.
-            Action::Drain { .. } | Action::Clear | Action::Vet { .. } | Action::Guard | Action::OpenWindow => {
+            Action::Drain { .. } | Action::Clear | Action::Preflight { .. } | Action::Guard | Action::OpenWindow => {
                 state.stop_for(fault)
             }
             // The standby is put back into service, with the clients that it has.
@@ -332,7 +337,7 @@ impl Machine {
             Action::Toi { direction: Direction::Back } if fault.kind == FaultKind::Refused => {
                 // It has changed nothing. Perhaps the nodes can go back one by one.
                 state.now.surveyed = false;
-                if state.goal == Goal::Back && retreat(&self.plan, state) == Goal::Stop {
+                if state.goal == Goal::Back && roll_back_or_stop(&self.plan, state) == Goal::Stop {
                     state.stop_for(fault);
                 }
             }
@@ -359,7 +364,7 @@ impl Machine {
 fn done(state: &mut State, action: &Action) {
     state.method.steps().done(action);
     match action {
-        Action::Vet { node } => state.now.vetted = Some(*node),
+        Action::Preflight { node } => state.now.passed_preflight = Some(*node),
         Action::Drain { node } => {
             state.nodes[*node].place = Place::Out;
             // It took its time: somebody may have changed the schema, and another node may be gone.

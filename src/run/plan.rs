@@ -101,7 +101,7 @@ impl RunStatement {
             index: statement.index,
             // What was written since a swap is not in the old table or column.
             invertible: !(statement.method.swaps() || statement.method == Method::Rows)
-                && statement.way_back.as_ref().is_some_and(|way| way.sql.is_some()),
+                && statement.rollback.as_ref().is_some_and(|way| way.sql.is_some()),
             must_show: statement.idempotence.must_show,
             repeatable: statement.idempotence.repeatable,
             // A trigger works where a client writes, and not where its rows are applied.

@@ -7,7 +7,7 @@ use super::{Direction, Fault, FaultKind, Goal, RunPlan, State};
 
 /// Where to go when a statement cannot be run: back when everything that was done has an inverse that may be run where it
 /// must be, else no further.
-pub(super) fn retreat(plan: &RunPlan, state: &State) -> Goal {
+pub(super) fn roll_back_or_stop(plan: &RunPlan, state: &State) -> Goal {
     let Some(pass) = plan.passes.get(state.pass) else { return Goal::Stop };
     let most = state.nodes.iter().map(|node| node.done).max().unwrap_or(0);
     // A statement that came to all nodes at once goes back the same way. Node by node only where rows survive that, or
@@ -43,17 +43,17 @@ pub(super) fn back_over_what_left_no_trace(plan: &RunPlan, state: &mut State) {
 }
 
 /// Checks after a survey that a run which goes back still can.
-pub(super) fn check_way_back(plan: &RunPlan, state: &mut State) -> Result<(), Problem> {
+pub(super) fn check_rollback(plan: &RunPlan, state: &mut State) -> Result<(), Problem> {
     if state.goal == Goal::Back {
         back_over_what_left_no_trace(plan, state);
-        if retreat(plan, state) == Goal::Stop {
-            return Err(Problem { fault: Fault::new(FaultKind::Failed, no_way_back(plan, state)), passing: false });
+        if roll_back_or_stop(plan, state) == Goal::Stop {
+            return Err(Problem { fault: Fault::new(FaultKind::Failed, no_rollback(plan, state)), passing: false });
         }
     }
     Ok(())
 }
 
-fn no_way_back(plan: &RunPlan, state: &State) -> String {
+fn no_rollback(plan: &RunPlan, state: &State) -> String {
     let statements = plan.passes.get(state.pass).map_or(&[][..], |pass| &pass.statements);
     if statements.iter().all(|statement| statement.invertible) {
         "The change cannot be undone node by node: rows would be lost while nodes have different schemas. `schema \

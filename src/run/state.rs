@@ -181,7 +181,7 @@ pub struct Now {
     /// No session holds the objects of the pass: a statement for all nodes would not wait.
     pub cleared: bool,
     /// The node that the cluster was seen to be able to spare, since the last one left.
-    pub vetted: Option<usize>,
+    pub passed_preflight: Option<usize>,
     /// The node that has come back and has not settled.
     pub settling: Option<usize>,
     /// How often the statement was begun on this node without success.

@@ -1,6 +1,6 @@
 //! What a survey teaches: observations win over what was remembered.
 
-use super::rollback::check_way_back;
+use super::rollback::check_rollback;
 use super::state::{Flight, Problem};
 use super::survey_verdict::{can_return, judge, room};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
@@ -157,7 +157,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
         place_in_chain(plan, state, number, &read[number], flown.as_ref())?;
     }
     state.update(|method, state| method.counted(state, pass))?;
-    check_way_back(plan, state)
+    check_rollback(plan, state)
 }
 
 /// The run stops and not every node can be asked: only the node that it has out of rotation matters.
@@ -246,7 +246,7 @@ mod tests {
     use super::*;
     use crate::plan::Method;
     use crate::run::plan::{RunPass, RunStatement};
-    use crate::run::rollback::{back_over_what_left_no_trace, retreat};
+    use crate::run::rollback::{back_over_what_left_no_trace, roll_back_or_stop};
 
     /// One statement on one node.
     fn plan(repeatable: bool, patience: Duration) -> RunPlan {
@@ -273,7 +273,7 @@ mod tests {
             state.chain = vec![Some("same".to_owned()); 2];
             state.nodes[0].done = 1;
             back_over_what_left_no_trace(&plan, &mut state);
-            assert_eq!((state.nodes[0].done, retreat(&plan, &state)), (done, goal));
+            assert_eq!((state.nodes[0].done, roll_back_or_stop(&plan, &state)), (done, goal));
         }
     }
 

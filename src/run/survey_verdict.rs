@@ -116,5 +116,8 @@ fn stranger(name: &str, it: &Seen) -> Result<(), Problem> {
 fn will_drain(plan: &RunPlan, state: &State) -> bool {
     let Some(pass) = plan.passes.get(state.pass) else { return false };
     let mut method = state.method;
-    matches!(method.steps().next(state, pass), Some(Action::Shield { .. } | Action::Vet { .. } | Action::Drain { .. }))
+    matches!(
+        method.steps().next(state, pass),
+        Some(Action::Shield { .. } | Action::Preflight { .. } | Action::Drain { .. })
+    )
 }

@@ -25,14 +25,14 @@ pub(super) struct Server {
 /// The packages of [`DEBIAN_PACKAGES`] whose programs are not there, for servers in `prefix` (the system's when
 /// `None`).
 pub(crate) fn missing_packages(prefix: Option<&Path>) -> Vec<&'static str> {
-    match look(prefix) {
+    match find_server(prefix) {
         Err(Error::Missing { packages, .. }) => packages,
         _ => Vec::new(),
     }
 }
 
 /// Looks for everything that a sandbox runs.
-fn look(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
+fn find_server(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
     let (mut what, mut packages) = (Vec::new(), Vec::new());
     let mut note = |name: &str, package| {
         what.push(format!("`{name}`"));
@@ -115,7 +115,7 @@ impl Server {
         if let Some(prefix) = prefix.filter(|prefix| !prefix.is_dir()) {
             return Err(Error::Usage(format!("The server folder {} does not exist.", prefix.display())));
         }
-        look(prefix)
+        find_server(prefix)
     }
 
     /// The lines of a `[mariadbd]` section that lead the server to its own files.

@@ -65,7 +65,7 @@ impl<'a> Finder<'a> {
     }
 
     /// Looks at one query.
-    pub fn look(&mut self, seen: &Seen, source: &str) {
+    pub fn match_query(&mut self, seen: &Seen, source: &str) {
         let lower = seen.text.to_lowercase();
         if !self.wanted.iter().any(|wanted| lower.contains(wanted.thing.needle())) {
             return;
@@ -128,7 +128,7 @@ mod tests {
             ("SELECT name FROM users", 8),
             ("SELECT email FROM people", 8),
         ] {
-            finder.look(&seen(text, last), "log");
+            finder.match_query(&seen(text, last), "log");
         }
         let found = finder.end();
         assert_eq!(found.len(), 1, "{found:?}");

@@ -347,7 +347,7 @@ impl<'a> Resolver<'a> {
         SourceKind::Made(select.projection.iter().filter_map(result_name).collect(), through)
     }
 
-    fn look(&self, source: &TableSource, column: &str) -> Hit {
+    fn find_column(&self, source: &TableSource, column: &str) -> Hit {
         match &source.of {
             SourceKind::Table(table) | SourceKind::Row(table) => match self.reading.known.get(table) {
                 Some(columns) if columns.contains(column) => Hit::In(table.clone()),
@@ -358,7 +358,7 @@ impl<'a> Resolver<'a> {
             SourceKind::Made(_, through) => {
                 let mut found = Hit::None;
                 for source in through {
-                    match self.look(source, column) {
+                    match self.find_column(source, column) {
                         Hit::None => {}
                         perhaps @ Hit::Perhaps(_) => found = perhaps,
                         sure => return sure,
@@ -392,7 +392,7 @@ impl<'a> Resolver<'a> {
                 })
         };
         let source = self.scopes.iter().rev().flat_map(|scope| &scope.sources).find(is)?;
-        match self.look(source, column) {
+        match self.find_column(source, column) {
             Hit::In(table) | Hit::Perhaps(table) => Some((table, column.to_owned())),
             Hit::Made | Hit::None => None,
         }
@@ -412,7 +412,7 @@ impl<'a> Resolver<'a> {
             let mut made = false;
             let named = scope.sources.iter().filter(|source| !matches!(source.of, SourceKind::Row(_)));
             for source in named {
-                match self.look(source, column) {
+                match self.find_column(source, column) {
                     Hit::In(table) => sure.push(table),
                     Hit::Made => made = true,
                     Hit::Perhaps(table) => doubts.push(table),
@@ -449,7 +449,7 @@ impl<'a> Resolver<'a> {
                     for side in sides {
                         let alone = side.len() == 1;
                         for source in &side {
-                            match self.look(source, &column) {
+                            match self.find_column(source, &column) {
                                 Hit::In(table) => _ = self.uses.columns.insert((table, column.clone())),
                                 Hit::Perhaps(table) if alone => _ = self.uses.columns.insert((table, column.clone())),
                                 Hit::Perhaps(table) => _ = self.uses.perhaps.insert((table, column.clone())),

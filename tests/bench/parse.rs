@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use galera_schema::ddl;
 use galera_schema::ddl::model::Catalog;
 use galera_schema::migration::{Direction, Text};
-use galera_schema::plan::{Apart, Drafter};
+use galera_schema::plan::{Analyzer, Replacements};
 use galera_schema::sql::{self, Dialect, ServerVersion};
 
 const MEBIBYTE: usize = 1 << 20;
@@ -156,8 +156,8 @@ fn plan() {
     measure("2,000 statements planned on them, with the dump", None, || {
         let mut catalog = Catalog::from_dump(black_box(&dump), profile.settings.clone());
         let texts = [Text::new("m.sql", statements.clone())];
-        let drafter = Drafter { texts: &texts, way: Direction::Up, database: None, profile: &profile };
-        drafter.draft(&mut catalog, &Apart::new()).map(|drafts| drafts.statements.len())
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: None, profile: &profile };
+        analyzer.analyze(&mut catalog, &Replacements::new()).map(|analyses| analyses.statements.len())
     });
 }
 

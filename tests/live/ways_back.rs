@@ -1,7 +1,7 @@
 //! Each way back that a plan names leads back: forward and back leave the same SHOW CREATE TABLE on a real server.
 
 use galera_schema::ddl::model::Catalog;
-use galera_schema::ddl::{ServerProfile, parse, repair_table, way_back};
+use galera_schema::ddl::{ServerProfile, parse, repair_table, rollback};
 use galera_schema::sandbox::{Error, Node};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
@@ -210,7 +210,7 @@ async fn lead_back() -> Result<(), Error> {
             }
             let statement = parse(sql, profile.settings.dialect);
             let applied = catalog.apply(&statement, sql, Some(DATABASE));
-            let Some(back) = way_back(&statement, sql, &applied, Some(DATABASE)).and_then(|way| way.sql) else {
+            let Some(back) = rollback(&statement, sql, &applied, Some(DATABASE)).and_then(|way| way.sql) else {
                 wrong.push(format!("{sql}: no way back"));
                 continue;
             };

@@ -8,9 +8,9 @@ use galera_schema::cluster::Connector;
 use galera_schema::config::{Address, Login, Node, Settings};
 use galera_schema::ddl::model::{Catalog, HiddenDocId};
 use galera_schema::ddl::{Algorithm, ServerProfile};
-use galera_schema::engine::planner::{Rehearsed, played};
+use galera_schema::engine::planner::{Rehearsed, rehearse};
 use galera_schema::migration::{Direction, Text};
-use galera_schema::plan::{Apart, Draft, Drafter};
+use galera_schema::plan::{Analysis, Analyzer, Replacements};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -27,7 +27,7 @@ async fn planned(
     (dump, database): (&str, &str),
     settings: &[String],
     statement: &str,
-) -> (Draft, Vec<String>) {
+) -> (Analysis, Vec<String>) {
     let mut before = Catalog::from_dump(&format!("USE {database};\n{dump}"), profile.settings.clone());
     before.default_database = None;
     let formats = "SELECT table_name, row_format FROM information_schema.tables WHERE table_schema = DATABASE()";
@@ -37,15 +37,15 @@ async fn planned(
     let script: Vec<&str> = settings.iter().map(String::as_str).chain([statement]).collect();
     let texts = [Text::new("-", script.join(";\n"))];
     let read = |catalog: &mut Catalog| {
-        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some(database), profile };
-        Ok(drafter.draft(catalog, &Apart::new()).expect(statement).statements)
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile };
+        Ok(analyzer.analyze(catalog, &Replacements::new()).expect(statement).statements)
     };
-    let drafts = read(&mut before.clone()).unwrap();
+    let analyses = read(&mut before.clone()).unwrap();
     let known = (&before, &BTreeMap::new());
-    let Rehearsed { mut drafts, refused, finding } =
-        played(connector, &connector.nodes()[0], false, known, drafts, read).await.unwrap();
+    let Rehearsed { mut analyses, refused, finding } =
+        rehearse(connector, &connector.nodes()[0], false, known, analyses, read).await.unwrap();
     assert!(finding.is_none(), "{finding:?}");
-    let last = drafts.pop().unwrap();
+    let last = analyses.pop().unwrap();
     let mut why: Vec<String> = last.problems.iter().map(|problem| problem.text.clone()).collect();
     why.extend(last.judgement.refused().map(|reason| reason.text.clone()));
     why.extend(refused.get(&last.index).map(|reason| reason.text.clone()));
@@ -82,9 +82,9 @@ async fn wrong(
         return Ok(None);
     }
     let settings: Vec<String> = case.setup.iter().filter(|sql| sql.starts_with("SET SESSION")).cloned().collect();
-    let (draft, refused) = planned(conn, connector, profile, (&dump, database), &settings, &case.statement).await;
+    let (analysis, refused) = planned(conn, connector, profile, (&dump, database), &settings, &case.statement).await;
     let seen = observe::observe(conn, "played", version, dump.clone(), &case.statement, Some(database)).await?;
-    let algorithm = draft.judgement.algorithm.unwrap_or(Algorithm::Instant);
+    let algorithm = analysis.judgement.algorithm.unwrap_or(Algorithm::Instant);
     // What was tried with another ALGORITHM may be refused as it is written.
     let plain = async |conn: &mut Conn| {
         fresh(conn, database, &case.setup).await?;
@@ -96,7 +96,9 @@ async fn wrong(
             format!("the server refuses it: {}", why.map_or_else(String::new, |why| why.to_string()))
         }
         // Without a strict mode the server writes zeros and empty texts in the place of NULL. A plan asks for the rows first.
-        Some(_) if draft.problems.is_empty() && !is_strict(conn).await? && asks_for_nulls(&draft) => return Ok(None),
+        Some(_) if analysis.problems.is_empty() && !is_strict(conn).await? && asks_for_nulls(&analysis) => {
+            return Ok(None);
+        }
         Some(_) if !refused.is_empty() => match plain(conn).await? {
             None => "the server takes it".to_owned(),
             Some(_) => return Ok(None),
@@ -104,7 +106,7 @@ async fn wrong(
         Some(seen) if algorithm < seen.algorithm => format!("{:?} seen", seen.algorithm),
         _ => return Ok(None),
     };
-    let reasons: Vec<&str> = draft.judgement.reasons.iter().map(|reason| reason.text.as_str()).collect();
+    let reasons: Vec<&str> = analysis.judgement.reasons.iter().map(|reason| reason.text.as_str()).collect();
     let note = seen.map_or_else(String::new, |seen| seen.note);
     Ok(Some(format!(
         "{version} {}\n  {settings:?}\n  {algorithm:?} planned, refused: {refused:?}; {what} ({note})\n  {reasons:?}\n{dump}",
@@ -117,8 +119,8 @@ async fn is_strict(conn: &mut Conn) -> mysql_async::Result<bool> {
     Ok(mode.is_some_and(|mode| mode.contains("STRICT_")))
 }
 
-fn asks_for_nulls(draft: &Draft) -> bool {
-    draft.data.data_checks.iter().any(|check| check.code == "nulls")
+fn asks_for_nulls(analysis: &Analysis) -> bool {
+    analysis.data.data_checks.iter().any(|check| check.code == "nulls")
 }
 
 /// Tables from a time when `innodb_default_row_format` was another one: no definition shows it.

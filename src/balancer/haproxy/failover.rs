@@ -11,7 +11,7 @@ impl HaProxy {
         let (mut connections, mut stuck) = (std::collections::BTreeMap::new(), Vec::new());
         for node in self.servers.keys() {
             // Workers that a reload has replaced count too.
-            connections.extend(self.look(node).await?.sessions.map(|sessions| (node.clone(), sessions)));
+            connections.extend(self.read_sessions(node).await?.sessions.map(|sessions| (node.clone(), sessions)));
             if !self.stuck(process, node, &servers).await?.is_empty() {
                 stuck.push(node.clone());
             }

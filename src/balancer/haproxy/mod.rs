@@ -382,7 +382,7 @@ impl HaProxy {
         self.backends.contains(&server.backend) && server.is(self.name_of(node))
     }
 
-    async fn look(&self, node: &str) -> Result<Watch, Error> {
+    async fn read_sessions(&self, node: &str) -> Result<Watch, Error> {
         let (process, old, servers) = self.current().await?;
         let places = self.places(node, &servers)?;
         let stuck = self.stuck(process, node, &servers).await?;
@@ -489,7 +489,7 @@ impl Balancer for HaProxy {
 
     fn watch<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
         Box::pin(async move {
-            let seen = self.look(node).await;
+            let seen = self.read_sessions(node).await;
             if seen.as_ref().is_err_and(|error| error.trouble == Trouble::Settings) {
                 self.drain_known(self.found(saved)?).await?;
             }

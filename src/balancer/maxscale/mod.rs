@@ -370,7 +370,7 @@ impl MaxScale {
         }
     }
 
-    async fn look(&self, found: &BeforeDrain) -> Result<Watch, Error> {
+    async fn read_sessions(&self, found: &BeforeDrain) -> Result<Watch, Error> {
         let server = self.server(found).await?;
         let mut notes = Vec::new();
         if server.pooled > 0 {
@@ -478,7 +478,7 @@ impl Balancer for MaxScale {
     }
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
-        Box::pin(async move { self.look(self.found(saved)?).await })
+        Box::pin(async move { self.read_sessions(self.found(saved)?).await })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

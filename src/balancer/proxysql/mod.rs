@@ -380,7 +380,7 @@ impl ProxySql {
         rows.peek().is_some() && rows.all(ServerRow::keeps_away)
     }
 
-    async fn look(&self, found: &BeforeDrain) -> Result<Watch, Error> {
+    async fn read_sessions(&self, found: &BeforeDrain) -> Result<Watch, Error> {
         let mut admin = self.connect().await?;
         let tables = self.tables(&mut admin).await?;
         let uptime = self.uptime(&mut admin).await?;
@@ -593,7 +593,7 @@ impl Balancer for ProxySql {
     }
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
-        Box::pin(async move { self.look(self.found(saved)?).await })
+        Box::pin(async move { self.read_sessions(self.found(saved)?).await })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

@@ -12,7 +12,7 @@ use crate::cli::terminal::output::Format;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::{Global, block_on};
 use crate::config::ConnectionArgs;
-use crate::engine::commands::balancer_check::{Rehearsal, rehearse};
+use crate::engine::commands::balancer_check::{DrainTest, test_drain};
 use crate::failure::{ExitCode, Failure};
 
 /// Rehearses a drain and return of a node, without any DDL.
@@ -84,23 +84,23 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let page = format!("Node {node} is taken out of service for some seconds, and put back.");
         check.consent.get_for(&page, cluster, "Do this")
     };
-    let seen = block_on(rehearse(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
+    let seen = block_on(test_drain(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
     view.clear();
     match (check.format, &seen?) {
         (Format::Human, seen) => output::print(&page(seen))?,
-        (Format::Json, seen) => output::print_json(&RehearsalJson { v: 1, seen })?,
+        (Format::Json, seen) => output::print_json(&DrainTestJson { v: 1, seen })?,
     }
     Ok(ExitCode::Done)
 }
 
 #[derive(serde::Serialize)]
-struct RehearsalJson<'a> {
+struct DrainTestJson<'a> {
     v: u32,
     #[serde(flatten)]
-    seen: &'a Rehearsal,
+    seen: &'a DrainTest,
 }
 
-fn page(seen: &Rehearsal) -> String {
+fn page(seen: &DrainTest) -> String {
     let mut lines: Vec<String> = seen.before.iter().flat_map(view).collect();
     lines.extend(seen.sentences());
     lines.join("\n")

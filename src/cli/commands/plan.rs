@@ -16,7 +16,7 @@ use crate::engine::commands::calibrate::calibrate;
 use crate::engine::planner::{self, Planned, unreadable};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Apart, Drafter, Drafts, Keeping, Plan, Situation, build, keep};
+use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
 use crate::report;
 use crate::run::OpenRun;
 use crate::sql::{ServerVersion, Source};
@@ -151,17 +151,17 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     catalog.default_database = database.map(ToOwned::to_owned);
     let way = args.request.way();
     let before = catalog.clone();
-    let drafter = Drafter { texts: &texts, way, database, profile: &profile };
+    let analyzer = Analyzer { texts: &texts, way, database, profile: &profile };
     let mut kept = Keeping::default();
     if let Some(time) = policy.keep_dropped {
-        let written = drafter.draft(&mut catalog, &Apart::new()).map_err(unreadable)?;
+        let written = analyzer.analyze(&mut catalog, &Replacements::new()).map_err(unreadable)?;
         kept = keep(&written.statements, &before, &BTreeMap::new(), Term::new(jiff::Timestamp::now(), time));
         catalog = before;
     }
-    let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut kept.instead);
-    let Drafts { statements: mut drafts, left_out } = drafts.map_err(unreadable)?;
-    kept.explain(&mut drafts);
-    if drafts.is_empty() {
+    let analyses = analyzer.analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut kept.instead);
+    let Analyses { statements: mut analyses, left_out } = analyses.map_err(unreadable)?;
+    kept.explain(&mut analyses);
+    if analyses.is_empty() {
         return Err(planner::nothing_to_do(&texts, way, left_out));
     }
     let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
@@ -170,7 +170,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         accepted: &args.request.accept,
         ..Situation::new(&version, &policy, &home)
     };
-    let mut plan = build(drafts, &situation);
+    let mut plan = build(analyses, &situation);
     plan.left_out = left_out;
     Ok(plan)
 }

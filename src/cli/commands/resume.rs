@@ -58,8 +58,8 @@ pub(crate) struct Gone {
 }
 
 impl EndArgs {
-    pub(crate) fn gone(&self) -> engine::Gone {
-        engine::Gone { balancers: self.gone.balancers.clone(), nodes: self.gone_nodes.clone() }
+    pub(crate) fn gone(&self) -> engine::LostMembers {
+        engine::LostMembers { balancers: self.gone.balancers.clone(), nodes: self.gone_nodes.clone() }
     }
 }
 

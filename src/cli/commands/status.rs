@@ -133,7 +133,7 @@ async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {
 /// Every table's size on the node where it is largest.
 async fn stats(connector: &Connector) -> Result<TableStats, Failure> {
     let seen = connector
-        .look_at_all(async |session| {
+        .observe_all(async |session| {
             let version = session.version_text().to_owned();
             Ok((version, tables(session, Tables::All).await?))
         })

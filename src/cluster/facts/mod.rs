@@ -16,7 +16,7 @@ use crate::plan::facts::{NodeFacts, NodeObservation, Unseen};
 /// Looks at all nodes at the same time, in the nodes' order. Rates are taken over `sample`. What a privilege hides is part
 /// of the facts, as unseen.
 pub async fn observe_all(connector: &Connector, sample: Duration) -> Vec<NodeObservation> {
-    let seen = connector.look_at_all(async |session| node::observe(session, sample).await).await;
+    let seen = connector.observe_all(async |session| node::observe(session, sample).await).await;
     connector.nodes().iter().zip(seen).map(|(node, facts)| observation(node, facts)).collect()
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn glance_all(connector: &Connector) -> Vec<NodeObservation> {
 
 /// Looks at the status and the settings of one node.
 pub(crate) async fn glance(connector: &Connector, node: &Node) -> NodeObservation {
-    observation(node, connector.look(node, node::glance).await)
+    observation(node, connector.observe(node, node::glance).await)
 }
 
 fn observation(node: &Node, facts: Result<NodeFacts, ClusterError>) -> NodeObservation {
@@ -41,7 +41,7 @@ fn observation(node: &Node, facts: Result<NodeFacts, ClusterError>) -> NodeObser
 /// Measures the rates and the receive queues again, over `sample`; `nodes` are those of [`observe_all`]. A node that does not
 /// answer any more is unseen from then on.
 pub(crate) async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
-    let watched = connector.look_at_all(async |session| node::watch(session, sample).await).await;
+    let watched = connector.observe_all(async |session| node::watch(session, sample).await).await;
     for (node, watched) in nodes.iter_mut().zip(watched) {
         match (watched, &mut node.facts) {
             (Ok((rates, queue)), Ok(facts)) => (facts.rates, facts.recv_queue) = (rates, queue),

@@ -28,7 +28,7 @@ pub use guard_tables::{KeyGuard, ParentGuard};
 pub use preparation::Preparation;
 pub use rejected_writes::{Rejection, Writes};
 pub use repair::repair_table;
-pub use rollback::{WayBack, way_back};
+pub use rollback::{Rollback, rollback};
 
 use super::KEPT_PREFIX;
 use super::ast::{Body, CreateSource, Kind, Operation, Statement};

@@ -1,6 +1,6 @@
 //! Verdicts as measured, and ways back that lead back. `tests/live/compat.rs` replays rows on a real cluster.
 
-use super::{Rolling, rolling, way_back};
+use super::{Rolling, rollback, rolling};
 use crate::ddl::model::{Catalog, Table};
 use crate::ddl::{Flow, ServerProfile, Verdict, parse};
 
@@ -210,7 +210,7 @@ fn ways_back_destroy_nothing_that_was_there() {
         let mut catalog = Catalog::from_dump("CREATE TABLE j (id INT PRIMARY KEY, j JSON);", profile.settings.clone());
         let statement = parse(sql, profile.settings.dialect);
         let applied = catalog.apply(&statement, sql, None);
-        way_back(&statement, sql, &applied, None).unwrap().sql
+        rollback(&statement, sql, &applied, None).unwrap().sql
     };
     assert_eq!(back("CREATE TABLE IF NOT EXISTS j (id INT)"), None);
     assert!(back("ALTER TABLE j DROP COLUMN j").unwrap().contains("`j` JSON"));
@@ -289,7 +289,7 @@ fn ways_back_lead_back() {
         let sql = format!("ALTER TABLE t {clauses}");
         let statement = parse(&sql, profile.settings.dialect);
         let applied = catalog.apply(&statement, &sql, None);
-        let back = way_back(&statement, &sql, &applied, None)
+        let back = rollback(&statement, &sql, &applied, None)
             .and_then(|way| way.sql)
             .unwrap_or_else(|| panic!("{sql}: no way back"));
         let reverse = parse(&back, profile.settings.dialect);

@@ -18,12 +18,12 @@ pub struct OwnValues {
     /// What each node computes for itself.
     pub why: Reason,
     /// What does the same on all nodes alike; `None` where nothing is known.
-    pub instead: Option<Alike>,
+    pub instead: Option<DeterministicRewrite>,
 }
 
 /// What gives all nodes the same rows in the place of a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Alike {
+pub struct DeterministicRewrite {
     /// In order.
     pub statements: Vec<String>,
     /// One of them is an UPDATE, which runs triggers.
@@ -132,7 +132,7 @@ impl Maker<'_> {
 
     /// Rows are numbered as they are sorted, by all of their columns. Servers only sort where no key decides on the order, so the
     /// primary key comes afterwards. Texts may sort alike and differ: a hash of them decides then.
-    fn numbered_alike(&self, clause: Span, column: &ColumnDef) -> Option<Alike> {
+    fn numbered_alike(&self, clause: Span, column: &ColumnDef) -> Option<DeterministicRewrite> {
         const ORDER: &str = "galera_schema_order";
         const HASH: &str = "galera_schema_hash";
         let new = self.column(column)?;
@@ -172,7 +172,7 @@ impl Maker<'_> {
             None => {}
         }
         statements.push(self.edited(&[(clause, then)]));
-        Some(Alike { statements, updates: false })
+        Some(DeterministicRewrite { statements, updates: false })
     }
 
     /// New columns with a default that differs from node to node.
@@ -210,7 +210,7 @@ impl Maker<'_> {
         let code = if columns.iter().any(has_fraction) { ROWS_DIFFER } else { ROWS_DIFFER_IN_ROLL };
         Some(OwnValues {
             why: Reason::new(code, why),
-            instead: is_equal.then_some(Alike { statements, updates: true }),
+            instead: is_equal.then_some(DeterministicRewrite { statements, updates: true }),
         })
     }
 
@@ -240,7 +240,7 @@ impl Maker<'_> {
         reads_fraction(expr.span.of(self.text), self.dialect)
     }
 
-    fn filled_alike(&self, fills: &[(&ColumnDef, Fill)]) -> Option<Alike> {
+    fn filled_alike(&self, fills: &[(&ColumnDef, Fill)]) -> Option<DeterministicRewrite> {
         let table = self.table();
         let (mut places, mut defaults, mut values, mut strict) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut filled = Vec::new();
@@ -286,7 +286,7 @@ impl Maker<'_> {
         if !strict.is_empty() {
             statements.push(alter(&strict));
         }
-        Some(Alike { statements, updates: !values.is_empty() })
+        Some(DeterministicRewrite { statements, updates: !values.is_empty() })
     }
 
     /// Whether a new column cannot be NULL for a while: it identifies the rows, or another default is computed from it.

@@ -14,11 +14,11 @@ use crate::ddl::{Moves, ServerProfile, SplitPart};
 use crate::sql::{quote_name as quote, quote_text};
 
 /// What the names of the hidden columns begin with.
-pub(crate) const NEW_COLUMN_PREFIX: &str = "galera_schema_new_";
+pub(crate) const SHADOW_COLUMN_PREFIX: &str = "galera_schema_new_";
 
 /// What makes columns of another type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewColumns {
+pub struct ShadowColumns {
     /// The columns that change.
     pub columns: Vec<Shadowed>,
     /// Adds the hidden columns.
@@ -50,11 +50,11 @@ pub struct Shadowed {
 
 /// What does the same as `statement` by shadow columns, or why they will not do, as a part of a sentence. `None` where it
 /// redefines no column of a table that is known.
-pub(crate) fn new_columns(
+pub(crate) fn shadow_columns(
     statement: &Statement,
     applied: &Applied,
     profile: &ServerProfile,
-) -> Option<Result<NewColumns, String>> {
+) -> Option<Result<ShadowColumns, String>> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
     let pairs = after.columns.iter().filter_map(|new| Some((before.column_by_id(new.id)?, new)));
@@ -112,13 +112,13 @@ fn shadowed(
     after: &Table,
     changed: &[(&Column, &Column)],
     profile: &ServerProfile,
-) -> Result<NewColumns, String> {
+) -> Result<ShadowColumns, String> {
     // A mode that comes from a variable may be strict, and then a value that does not fit must be an error.
     let is_lenient = profile.known_strict() == Some(false) && mode_words(&profile.sql_mode).is_some();
     let (mut columns, mut add, mut fill, mut stale) = (vec![], vec![], vec![], vec![]);
     let (mut swap, mut drop) = (vec![], vec![]);
     for (number, (old, new)) in changed.iter().enumerate() {
-        let name = format!("{NEW_COLUMN_PREFIX}{}", number + 1);
+        let name = format!("{SHADOW_COLUMN_PREFIX}{}", number + 1);
         let (shown, hidden) = (quote(&old.name), quote(&name));
         let (from, to) = (&old.data_type, &new.data_type);
         let convert = |column: &str| match lenient(from, to, column).filter(|_| is_lenient) {
@@ -156,7 +156,7 @@ fn shadowed(
     // The server refuses it then, should it see more work in it.
     let alter = |clauses: Vec<String>| format!("ALTER TABLE {table} {}, ALGORITHM=INSTANT", clauses.join(", "));
     let stale = stale.join(" OR ");
-    let found = NewColumns {
+    let found = ShadowColumns {
         columns,
         add: alter(add),
         fill: format!("UPDATE {table} SET {} WHERE {stale}", fill.join(", ")),
@@ -288,13 +288,13 @@ mod tests {
     const TABLE: &str = "CREATE TABLE d.t (id INT PRIMARY KEY, k INT, n INT, g INT AS (n + 1) VIRTUAL, z INT ZEROFILL, s ENUM('a','b') NOT NULL, e ENUM('a','b') DEFAULT 'a', \
                          v VARCHAR(9), at DATETIME ON UPDATE NOW(), KEY (k)) ENGINE=InnoDB CHARACTER SET utf8mb4";
 
-    fn made(table: &str, clauses: &str) -> Option<NewColumns> {
+    fn made(table: &str, clauses: &str) -> Option<ShadowColumns> {
         let profile = ServerProfile::of(ServerVersion::new(10, 11, 19));
         let mut catalog = Catalog::from_dump(table, profile.settings.clone());
         let sql = format!("ALTER TABLE d.t {clauses}");
         let statement = crate::ddl::parse(&sql, profile.settings.dialect);
         let applied = catalog.run(&statement, &sql, None, &profile);
-        new_columns(&statement, &applied, &profile)?.ok()
+        shadow_columns(&statement, &applied, &profile)?.ok()
     }
 
     #[test]

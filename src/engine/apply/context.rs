@@ -108,7 +108,7 @@ impl<'a> Context<'a> {
         let statement = self.statement(place)?;
         let sql = match direction {
             Direction::Forward => statement.execute.clone(),
-            Direction::Back => statement.way_back.as_ref()?.sql.clone()?,
+            Direction::Back => statement.rollback.as_ref()?.sql.clone()?,
         };
         if sql.is_empty() {
             return None;

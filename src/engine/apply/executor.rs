@@ -31,7 +31,7 @@ impl<'a> Executor<'a> {
     pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         let Self { cx, turns, rsu, surveyor } = self;
         cx.pass = state.pass;
-        if matches!(action, Action::Vet { .. } | Action::Clear)
+        if matches!(action, Action::Preflight { .. } | Action::Clear)
             && let Some(failure) = before_first_node(cx, state).await
         {
             return failure;
@@ -44,7 +44,7 @@ impl<'a> Executor<'a> {
                 sleep(Duration::from_millis(millis)).await;
                 Answer::Done
             }
-            Action::Vet { node } => preflight::vet(cx, node).await,
+            Action::Preflight { node } => preflight::preflight(cx, node).await,
             Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
             Action::Desync { node } => turn::desync(cx, node).await,
             Action::CatchUp { node } => turns.catch_up(cx, node).await,

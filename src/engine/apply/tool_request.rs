@@ -7,19 +7,19 @@ use tokio::sync::Mutex;
 
 use super::session::saved_values::SavedValues;
 use crate::cluster::ClusterError;
-use crate::endpoint::{Lane, Reply};
+use crate::endpoint::{BackendConnection, Reply};
 
 /// A client's session, and the last answer that it got.
 #[derive(Clone)]
 pub(crate) struct ClientSession {
     node: String,
-    lane: Arc<Mutex<Lane>>,
+    backend: Arc<Mutex<BackendConnection>>,
     answer: Slot<Reply>,
 }
 
 impl ClientSession {
-    pub(crate) fn new(node: &str, lane: Arc<Mutex<Lane>>) -> Self {
-        Self { node: node.to_owned(), lane, answer: Slot::default() }
+    pub(crate) fn new(node: &str, backend: Arc<Mutex<BackendConnection>>) -> Self {
+        Self { node: node.to_owned(), backend, answer: Slot::default() }
     }
 
     /// The node that the session is with.
@@ -36,7 +36,7 @@ impl ClientSession {
     /// than those of the run.
     pub(crate) async fn identity(&self) -> Result<Option<(String, String)>, ClusterError> {
         let sql = "SELECT CURRENT_USER(), QUOTE(@@collation_connection), @@character_set_client LIKE 'utf8%'";
-        let rows = self.lane.lock().await.values(sql).await.map_err(|error| self.broken(&error))?;
+        let rows = self.backend.lock().await.values(sql).await.map_err(|error| self.broken(&error))?;
         Ok(match rows.first().map(Vec::as_slice) {
             Some([Some(account), Some(collation), Some(known)]) if known == "1" => {
                 Some((account.clone(), collation.clone()))
@@ -52,11 +52,11 @@ impl ClientSession {
     /// Sends a statement, and waits for the answer.
     pub(crate) async fn execute(&self, sql: &str) -> Result<(), ClusterError> {
         let broken = |error: std::io::Error| self.broken(&error);
-        let mut lane = self.lane.lock().await;
+        let mut backend = self.backend.lock().await;
         // Whatever the client has set, the last word on whether the statement reaches the others is had here. And what ends a
         // statement on one node ends it on no other.
         let state = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', @@SESSION.max_statement_time";
-        let rows = lane.values(state).await.map_err(broken)?;
+        let rows = backend.values(state).await.map_err(broken)?;
         let value = |column: usize| rows.first().and_then(|row| row.get(column)?.as_deref());
         if value(0) != Some("1") {
             return Err(ClusterError::Unsupported(
@@ -67,11 +67,11 @@ impl ClientSession {
         }
         let limit = value(1).filter(|limit| limit.parse() != Ok(0.0)).map(ToOwned::to_owned);
         if limit.is_some() {
-            lane.ask("SET SESSION max_statement_time = 0").await.map_err(broken)?;
+            backend.ask("SET SESSION max_statement_time = 0").await.map_err(broken)?;
         }
-        let reply = lane.ask(sql).await.map_err(broken)?;
+        let reply = backend.ask(sql).await.map_err(broken)?;
         if let Some(limit) = limit {
-            lane.ask(&format!("SET SESSION max_statement_time = {limit}")).await.map_err(broken)?;
+            backend.ask(&format!("SET SESSION max_statement_time = {limit}")).await.map_err(broken)?;
         }
         let error = reply.error.clone();
         self.answer.set(reply);

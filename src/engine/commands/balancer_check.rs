@@ -30,7 +30,7 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// What a rehearsal showed.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Rehearsal {
+pub(crate) struct DrainTest {
     /// The node that was drained.
     pub node: String,
     /// What each balancer said before.
@@ -54,7 +54,7 @@ pub(crate) struct Rehearsal {
     pub client_errors: Option<u64>,
 }
 
-impl Rehearsal {
+impl DrainTest {
     /// What it showed, a sentence each.
     pub(crate) fn sentences(&self) -> Vec<String> {
         let out = self.drain_seconds + self.empty_seconds + self.held_seconds + self.admit_seconds;
@@ -91,13 +91,13 @@ impl Rehearsal {
 /// # Errors
 /// When it cannot begin, or when the drain fails; the node is put back on every way out, or the error says what is
 /// left.
-pub(crate) async fn rehearse(
+pub(crate) async fn test_drain(
     node: Option<&str>,
     gone: &[String],
     settings: &Settings,
     agree: &dyn Fn(&str, &str) -> Result<(), Failure>,
     sink: &mut dyn Listener,
-) -> Result<Rehearsal, Failure> {
+) -> Result<DrainTest, Failure> {
     let connector = Connector::open(settings).await?.showing(sink.recorder());
     // What an earlier rehearsal has left is put back below.
     refuse_open(&connector, settings, |open| open.kind == RunKind::BalancerCheck).await?;
@@ -123,7 +123,7 @@ pub(crate) async fn rehearse(
     run.record(nodes.clone(), Vec::new(), "").await;
     let command = "balancer check";
     run.reporter.report(Event::RunStarted { command, title, statements: 0, passes: 0, nodes, target: None });
-    let seen = Rehearsal { node, before, ..Rehearsal::default() };
+    let seen = DrainTest { node, before, ..DrainTest::default() };
     let seen = there_and_back(&mut run, &settings.policy, seen, &mut signals).await;
     let (state, outcome, text) = match &seen {
         Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
@@ -146,9 +146,9 @@ pub(crate) async fn rehearse(
 async fn there_and_back(
     run: &mut ActiveRun<'_>,
     policy: &Policy,
-    mut seen: Rehearsal,
+    mut seen: DrainTest,
     signals: &mut Signals,
-) -> Result<Rehearsal, Failure> {
+) -> Result<DrainTest, Failure> {
     let mut saved = run.fleet.remember(&seen.node).await?;
     write_down(run, &saved).await?;
     let lost = run.writer.lost();
@@ -176,7 +176,7 @@ async fn hold_empty(
     run: &mut ActiveRun<'_>,
     saved: &mut FleetSaved,
     policy: &Policy,
-    seen: &mut Rehearsal,
+    seen: &mut DrainTest,
 ) -> Result<(), Failure> {
     let started = Instant::now();
     drain::drain(run, saved).await?;
@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn a_closed_connection_is_an_error_to_its_client() {
-        let seen = |closed_idle, client_errors| Rehearsal { closed_idle, client_errors, ..Rehearsal::default() };
+        let seen = |closed_idle, client_errors| DrainTest { closed_idle, client_errors, ..DrainTest::default() };
         for (closed, counted, expected) in [
             (0, Some(0), "no error to a client"),
             (0, None, "do not count"),

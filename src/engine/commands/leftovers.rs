@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
-use crate::ddl::NEW_COLUMN_PREFIX;
+use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::engine::open_run;
 use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::TableName;
@@ -13,7 +13,7 @@ use crate::verify::Leftover;
 /// What is left over on any node that answers, in the order in which it can be removed. Nothing while a run is open, or may be.
 pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec<Leftover> {
     let on_all_nodes = async || -> BTreeSet<Leftover> {
-        let seen = connector.look_at_all(async |session| on_node(session, &settings.journal.database).await).await;
+        let seen = connector.observe_all(async |session| on_node(session, &settings.journal.database).await).await;
         seen.into_iter().flatten().flatten().collect()
     };
     let first = on_all_nodes().await;
@@ -56,12 +56,12 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     // For the columns the server opens every table. InnoDB says at once that there are none.
     let any = format!(
         "SELECT 1 FROM information_schema.innodb_sys_columns WHERE {} LIMIT 1",
-        begins("name", NEW_COLUMN_PREFIX)
+        begins("name", SHADOW_COLUMN_PREFIX)
     );
     if session.query(&any).await.map_or(true, |rows| !rows.is_empty()) {
         let sql = format!(
             "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE {}",
-            begins("column_name", NEW_COLUMN_PREFIX)
+            begins("column_name", SHADOW_COLUMN_PREFIX)
         );
         for row in session.query(&sql).await?.iter() {
             let table = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);

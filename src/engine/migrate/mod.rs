@@ -31,7 +31,7 @@ use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
-use crate::endpoint::{Change, Endpoint, Lane, Lock, Reply};
+use crate::endpoint::{BackendConnection, Change, Endpoint, Lock, Reply};
 use crate::engine::Listener;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -159,7 +159,7 @@ impl<'a> Migration<'a> {
                 Err(failure) if failure.code == ExitCode::Refused => failure,
                 Err(failure) => return Err(failure),
             };
-            match JournalWriter::look(connector, settings, RunKind::Apply).await {
+            match JournalWriter::find_run(connector, settings, RunKind::Apply).await {
                 Ok(Some(found)) if found.run.plan.get(WITHIN).is_some() => {
                     finish(connector, settings, &found.run, sink, signals).await?;
                     continue;
@@ -294,18 +294,18 @@ impl<'a> Migration<'a> {
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
         let (database, settings) = {
-            let mut lane = change.lane.lock().await;
+            let mut backend = change.backend.lock().await;
             // What the server cannot read it refuses itself, before the transaction is touched.
-            if let Some(refused) = lane.read(sql).await.map_err(gone)? {
+            if let Some(refused) = backend.read(sql).await.map_err(gone)? {
                 return Ok(refused);
             }
-            if lane.is_in_transaction() {
-                let committed = lane.ask("COMMIT").await.map_err(gone)?;
+            if backend.is_in_transaction() {
+                let committed = backend.ask("COMMIT").await.map_err(gone)?;
                 if committed.error.is_some() {
                     return Ok(committed);
                 }
             }
-            session_of(&mut lane).await.map_err(gone)?
+            session_of(&mut backend).await.map_err(gone)?
         };
         if change.wrote {
             self.note().await;
@@ -322,7 +322,7 @@ impl<'a> Migration<'a> {
             }
             match refusal::for_the_server(sql, change.dialect, misfit) {
                 Some(ErrorSource::Server(text)) => {
-                    return Ok(change.lane.lock().await.ask(&text).await.map_err(gone)?);
+                    return Ok(change.backend.lock().await.ask(&text).await.map_err(gone)?);
                 }
                 Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
                 None => {}
@@ -341,7 +341,7 @@ impl<'a> Migration<'a> {
         if plan.destroys().next().is_some() && !plan.accepts(DATA_LOSS) {
             return Err(refusal::destroys(&plan));
         }
-        let thread = change.lane.lock().await.thread();
+        let thread = change.backend.lock().await.thread();
         if let Some(why) = self.locks.unfenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
             let text = format!(
                 "The session has locked tables, and other writers cannot be kept out during this change. {why}"
@@ -352,7 +352,7 @@ impl<'a> Migration<'a> {
         }
         if plan.passes.is_empty() {
             // Nothing of it concerns the other nodes.
-            return Ok(change.lane.lock().await.ask(sql).await.map_err(gone)?);
+            return Ok(change.backend.lock().await.ask(sql).await.map_err(gone)?);
         }
         self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await
     }
@@ -377,17 +377,17 @@ impl<'a> Migration<'a> {
             return self.call(change).await;
         }
         let (database, settings, grants, values) = {
-            let mut lane = change.lane.lock().await;
+            let mut backend = change.backend.lock().await;
             // Nothing was written in it; it may have read.
-            if lane.is_in_transaction() {
-                lane.ask("COMMIT").await.map_err(gone)?;
+            if backend.is_in_transaction() {
+                backend.ask("COMMIT").await.map_err(gone)?;
             }
-            let (database, settings) = session_of(&mut lane).await.map_err(gone)?;
+            let (database, settings) = session_of(&mut backend).await.map_err(gone)?;
             (
                 database,
                 settings,
-                lane.values("SHOW GRANTS").await.map_err(gone)?,
-                values_of(&mut lane).await.map_err(gone)?,
+                backend.values("SHOW GRANTS").await.map_err(gone)?,
+                values_of(&mut backend).await.map_err(gone)?,
             )
         };
         if let Some(place) = self.repeats.next_rows(sql, database.as_deref()) {
@@ -402,23 +402,23 @@ impl<'a> Migration<'a> {
             || may(&planned.plan, &grants, &ClientAccount { trusted: true, account: String::new() }).is_err()
             || triggers_ask_who(self.connector, endpoint.node(), &planned.plan).await?
         {
-            return Ok(change.lane.lock().await.ask(sql).await.map_err(gone)?);
+            return Ok(change.backend.lock().await.ask(sql).await.map_err(gone)?);
         }
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
         let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?;
         let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
-        let mut lane = change.lane.lock().await;
-        lane.ask(&left.values.script).await.map_err(gone)?;
+        let mut backend = change.backend.lock().await;
+        backend.ask(&left.values.script).await.map_err(gone)?;
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
-        Ok(lane.changed(left.changed, left.matched, id))
+        Ok(backend.changed(left.changed, left.matched, id))
     }
 
     /// Runs a CALL in the client's session. One that only changes rows, and not too many, is tried again when it loses against
     /// clients.
     async fn call(&self, change: &Change) -> Result<Reply, ClientError> {
-        let mut lane = change.lane.lock().await;
-        let (database, settings) = session_of(&mut lane).await.map_err(gone)?;
+        let mut backend = change.backend.lock().await;
+        let (database, settings) = session_of(&mut backend).await.map_err(gone)?;
         let planned = self.planned(format!("{settings}{}", change.sql), database).await;
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
@@ -428,7 +428,8 @@ impl<'a> Migration<'a> {
                     !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
                 })
         });
-        let reply = if may_repeat { lane.until_committed(&change.sql).await } else { lane.ask(&change.sql).await };
+        let reply =
+            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
         Ok(reply.map_err(gone)?)
     }
 
@@ -444,19 +445,19 @@ impl<'a> Migration<'a> {
         let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
         let node = &endpoint.node().name;
         let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
-        let client = ClientSession::new(node, change.lane.clone());
+        let client = ClientSession::new(node, change.backend.clone());
         // The client's own session runs the others, and its server says what it may.
         let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
         if by_the_run && !change.of_rows {
-            let mut lane = change.lane.lock().await;
-            let grants = lane.values("SHOW GRANTS").await.map_err(gone)?;
-            let who = lane.values("SELECT @@GLOBAL.log_bin_trust_function_creators, CURRENT_USER()").await;
+            let mut backend = change.backend.lock().await;
+            let grants = backend.values("SHOW GRANTS").await.map_err(gone)?;
+            let who = backend.values("SELECT @@GLOBAL.log_bin_trust_function_creators, CURRENT_USER()").await;
             let who = who.map_err(gone)?.into_iter().next().unwrap_or_default();
             let column = |at: usize| who.get(at).cloned().flatten().unwrap_or_default();
             may(&plan, &grants, &ClientAccount { trusted: column(0) == "1", account: column(1) })?;
         }
         if !at_once && !change.of_rows {
-            let asker = change.lane.lock().await.thread();
+            let asker = change.backend.lock().await.thread();
             endpoint.close_doors(asker).await;
         }
         let request = ToolRequest {
@@ -512,10 +513,11 @@ fn is_harmless(sql: &str, dialect: Dialect) -> bool {
 }
 
 /// The variables of a client's session, and what else decides how its texts compare.
-async fn values_of(lane: &mut Lane) -> std::io::Result<SavedValues> {
-    let names = lane.values(NAMES).await?;
-    let mut values = SavedValues::of(&names, &lane.values(&SavedValues::query(&names)).await?);
-    if let Some(collation) = lane.values("SELECT @@collation_connection").await?.into_iter().flatten().flatten().next()
+async fn values_of(backend: &mut BackendConnection) -> std::io::Result<SavedValues> {
+    let names = backend.values(NAMES).await?;
+    let mut values = SavedValues::of(&names, &backend.values(&SavedValues::query(&names)).await?);
+    if let Some(collation) =
+        backend.values("SELECT @@collation_connection").await?.into_iter().flatten().flatten().next()
     {
         values.script.push_str(&format!(", SESSION collation_connection = {}", quote_name(&collation)));
     }
@@ -539,7 +541,7 @@ async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Re
         }
         Ok(false)
     };
-    Ok(connector.look(node, look).await?)
+    Ok(connector.observe(node, look).await?)
 }
 
 fn gone(error: std::io::Error) -> Failure {
@@ -547,10 +549,10 @@ fn gone(error: std::io::Error) -> Failure {
 }
 
 /// The default database of a session, and the SET statement that gives another session its settings.
-async fn session_of(lane: &mut Lane) -> std::io::Result<(Option<String>, String)> {
+async fn session_of(backend: &mut BackendConnection) -> std::io::Result<(Option<String>, String)> {
     let names: Vec<String> = SETTINGS.iter().map(|name| format!("'{name}'")).collect();
-    let database = lane.values("SELECT DATABASE()").await?.into_iter().flatten().flatten().next();
-    let rows = lane
+    let database = backend.values("SELECT DATABASE()").await?.into_iter().flatten().flatten().next();
+    let rows = backend
         .values(&format!(
             "SELECT LOWER(VARIABLE_NAME), SESSION_VALUE, VARIABLE_TYPE FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_NAME IN \
              ({}) AND SESSION_VALUE <> GLOBAL_VALUE ORDER BY 1",
@@ -615,9 +617,16 @@ async fn finish(
 ) -> Result<(), Failure> {
     let text = format!("An earlier command was cut off in run {}, which is finished first.", run.id);
     report_without_run(Event::Hint { node: None, text }, sink);
-    let ended =
-        super::take_over(Way::Forward, &super::Gone::default(), Some(&run.id), connector, settings, sink, signals)
-            .await?;
+    let ended = super::take_over(
+        Way::Forward,
+        &super::LostMembers::default(),
+        Some(&run.id),
+        connector,
+        settings,
+        sink,
+        signals,
+    )
+    .await?;
     match ended {
         Some(ending) if ending.outcome != Outcome::Done => {
             Err(Failure::new(ending.outcome.code(), format!("Run {} could not be finished: {}", run.id, ending.text))

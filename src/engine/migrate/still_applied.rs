@@ -16,7 +16,7 @@ use crate::verify::{Definition, SchemaSnapshot};
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Expected {
     There,
-    Gone,
+    LostMembers,
     /// With this definition.
     Defined(String),
 }
@@ -28,7 +28,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool
     let left = left_by(&statements, dialect);
     let node = choose_node(connector, None).await?;
     let scope = objects(&statements).scope;
-    let seen = connector.look(&node, async |session| snapshot(session, &scope).await).await?;
+    let seen = connector.observe(&node, async |session| snapshot(session, &scope).await).await?;
     Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))
 }
 
@@ -41,7 +41,7 @@ fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
         .filter(|(object, _)| same(&object.database, &name.database) && same(&object.name, &name.table));
     match left {
         Expected::There => found.next().is_some(),
-        Expected::Gone => found.next().is_none(),
+        Expected::LostMembers => found.next().is_none(),
         Expected::Defined(definition) => {
             found.any(|(_, now)| Definition::fingerprint(now).as_ref() == Some(definition))
         }
@@ -76,7 +76,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             | K::DropFunction
             | K::DropProcedure
             | K::DropEvent => {
-                left.extend(touched.into_iter().map(|name| (name, Expected::Gone)));
+                left.extend(touched.into_iter().map(|name| (name, Expected::LostMembers)));
             }
             _ => {}
         }

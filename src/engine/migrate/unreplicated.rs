@@ -30,5 +30,5 @@ pub(crate) async fn unreplicated_names(
         }
         Ok(names)
     };
-    connector.look(node, look).await
+    connector.observe(node, look).await
 }

@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 use super::tables::KnownTables;
 use crate::ddl::Reason;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Dependent, Draft, TRIGGER_FAILS, dependents, obstacle, warnings};
+use crate::plan::{Analysis, Dependent, TRIGGER_FAILS, dependents, obstacle, warnings};
 
 /// Adds to the statements what fails after them, and to the findings what could not be read.
 pub(super) fn annotate(
     seen: &mut KnownTables,
-    drafts: &mut [Draft],
+    analyses: &mut [Analysis],
     obstacles: &mut BTreeMap<usize, Vec<Reason>>,
     accepted: &[String],
 ) {
     let Some(programs) = &seen.programs else { return };
     let accepted = accepted.iter().any(|code| code == TRIGGER_FAILS);
-    let found = dependents(drafts, &seen.before, &programs.all);
-    for draft in drafts {
-        let of_this: Vec<&Dependent> = found.iter().filter(|dependent| dependent.index == draft.index).collect();
+    let found = dependents(analyses, &seen.before, &programs.all);
+    for analysis in analyses {
+        let of_this: Vec<&Dependent> = found.iter().filter(|dependent| dependent.index == analysis.index).collect();
         let stopping: Vec<Reason> = of_this.iter().filter_map(|dependent| obstacle(dependent)).collect();
         if !stopping.is_empty() && !accepted {
-            obstacles.entry(draft.index).or_default().extend(stopping);
+            obstacles.entry(analysis.index).or_default().extend(stopping);
             let others: Vec<&Dependent> = of_this.iter().copied().filter(|one| obstacle(one).is_none()).collect();
-            draft.judgement.reasons.extend(warnings(&others));
+            analysis.judgement.reasons.extend(warnings(&others));
         } else {
-            draft.judgement.reasons.extend(warnings(&of_this));
+            analysis.judgement.reasons.extend(warnings(&of_this));
         }
-        draft.dependents = of_this.into_iter().cloned().collect();
+        analysis.dependents = of_this.into_iter().cloned().collect();
     }
     let hidden = programs.hidden.iter().map(|unseen| {
         let saw = format!("It is not certain who uses what this plan drops: {}.", unseen.why);

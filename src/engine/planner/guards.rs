@@ -8,7 +8,7 @@ use crate::config::Settings;
 use crate::ddl::{Guard, Reason, rejections};
 use crate::engine::usage::{digests, known};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
-use crate::plan::{Draft, Level, SchemaSoFar, TableGuards, is_among, rejected_on};
+use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_among, rejected_on};
 use crate::usage::shown;
 
 /// By statement: why no triggers can be made for it. Each is judged on the schema that those before it leave.
@@ -17,14 +17,15 @@ pub(super) async fn unguardable(
     node: &Node,
     nodes: &[NodeObservation],
     seen: &KnownTables,
-    drafts: &[Draft],
+    analyses: &[Analysis],
 ) -> BTreeMap<usize, Reason> {
-    let needs_triggers = |draft: &Draft| !draft.methods.rolling.guards.is_empty() || draft.methods.new_column.is_some();
+    let needs_triggers =
+        |analysis: &Analysis| !analysis.methods.rolling.guards.is_empty() || analysis.methods.shadow_column.is_some();
     let mut found = BTreeMap::new();
     let mut schema = SchemaSoFar::new(&seen.before, &[]);
-    for draft in &drafts[..drafts.iter().rposition(needs_triggers).map_or(0, |last| last + 1)] {
-        if let Some(table) = draft.effect.tables.first().filter(|_| needs_triggers(draft)) {
-            let parents = draft.methods.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
+    for analysis in &analyses[..analyses.iter().rposition(needs_triggers).map_or(0, |last| last + 1)] {
+        if let Some(table) = analysis.effect.tables.first().filter(|_| needs_triggers(analysis)) {
+            let parents = analysis.methods.rolling.guards.iter().filter_map(|guard| guard.parent(&table.database));
             let parents: Vec<TableName> = parents.map(|(database, name)| TableName::new(database, name)).collect();
             let lacking = seen_nodes(nodes).find_map(|(_, facts)| {
                 std::iter::once(table).chain(&parents).find_map(|table| TableGuards::objection(table, facts))
@@ -33,9 +34,9 @@ pub(super) async fn unguardable(
                 None => changed_by_others(connector, node, &schema, &parents).await,
                 some => some,
             };
-            found.extend(objection.map(|reason| (draft.index, reason)));
+            found.extend(objection.map(|reason| (analysis.index, reason)));
         }
-        schema.follow(draft);
+        schema.follow(analysis);
     }
     found
 }
@@ -57,7 +58,7 @@ async fn changed_by_others(
         let cascading = match schema.table(name) {
             Some(table) => Ok(table.foreign_keys.iter().find(|key| key.cascades()).map(|key| key.name.clone())),
             // No statement names it, so it stays as it is today.
-            None => connector.look(node, ask).await,
+            None => connector.observe(node, ask).await,
         };
         match cascading {
             Ok(None) => {}
@@ -72,22 +73,26 @@ async fn changed_by_others(
     None
 }
 
-/// Finds out which valid statements the guards of each draft reject, and whether the application has sent such lately.
+/// Finds out which valid statements the guards of each analysis reject, and whether the application has sent such lately.
 pub(super) async fn annotate(
     connector: &Connector,
     settings: &Settings,
     nodes: &[NodeObservation],
     seen: &KnownTables,
-    drafts: &mut [Draft],
+    analyses: &mut [Analysis],
 ) {
-    restrict_cascades(nodes, seen, drafts);
-    let of_draft = |draft: &Draft| -> Vec<String> {
-        let own = draft.effect.tables.first();
-        let each =
-            draft.methods.rolling.rejections.iter().filter_map(|one| Some(rejected_on(one, own?).table.to_lowercase()));
+    restrict_cascades(nodes, seen, analyses);
+    let of_analysis = |analysis: &Analysis| -> Vec<String> {
+        let own = analysis.effect.tables.first();
+        let each = analysis
+            .methods
+            .rolling
+            .rejections
+            .iter()
+            .filter_map(|one| Some(rejected_on(one, own?).table.to_lowercase()));
         each.collect()
     };
-    let names: BTreeSet<String> = drafts.iter().flat_map(of_draft).collect();
+    let names: BTreeSet<String> = analyses.iter().flat_map(of_analysis).collect();
     if names.is_empty() {
         return;
     }
@@ -96,9 +101,9 @@ pub(super) async fn annotate(
         return;
     }
     let (known, dialect) = (known(&seen.before), seen.before.settings.dialect);
-    for draft in drafts {
-        let Some(own) = draft.effect.tables.first() else { continue };
-        for rejection in &mut draft.methods.rolling.rejections {
+    for analysis in analyses {
+        let Some(own) = analysis.effect.tables.first() else { continue };
+        for rejection in &mut analysis.methods.rolling.rejections {
             let table = rejected_on(rejection, own);
             let queries = digests.seen.iter().map(|(_, query)| query);
             let found = queries.filter(|query| is_among(query, &rejection.writes, &table, &known, dialect));
@@ -109,19 +114,19 @@ pub(super) async fn annotate(
 }
 
 /// A guard cascades by DELETE and UPDATE. These need privileges, and run the child's triggers, which a foreign key does not.
-fn restrict_cascades(nodes: &[NodeObservation], seen: &KnownTables, drafts: &mut [Draft]) {
-    for draft in drafts {
-        let Some(child) = draft.effect.tables.first() else { continue };
+fn restrict_cascades(nodes: &[NodeObservation], seen: &KnownTables, analyses: &mut [Analysis]) {
+    for analysis in analyses {
+        let Some(child) = analysis.effect.tables.first() else { continue };
         let may = |privilege: &&str| {
             seen_nodes(nodes).all(|(_, facts)| facts.may_on(privilege, &Level::Table(child.clone())))
         };
-        if draft.has_triggers(&seen.sizes) || !["DELETE", "UPDATE"].iter().all(may) {
-            for guard in &mut draft.methods.rolling.guards {
+        if analysis.has_triggers(&seen.sizes) || !["DELETE", "UPDATE"].iter().all(may) {
+            for guard in &mut analysis.methods.rolling.guards {
                 if let Guard::Parent(parent) = guard {
                     parent.may_cascade = false;
                 }
             }
-            draft.methods.rolling.rejections = rejections(&draft.methods.rolling.guards);
+            analysis.methods.rolling.rejections = rejections(&analysis.methods.rolling.guards);
         }
     }
 }

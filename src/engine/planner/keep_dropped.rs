@@ -4,9 +4,9 @@ use super::tables::KnownTables;
 use crate::cluster::{Connector, Node};
 use crate::config::Settings;
 use crate::ddl::Term;
-use crate::engine::scratch::rehearsal::play;
+use crate::engine::scratch::rehearsal::run_on_copies;
 use crate::migration::Unreadable;
-use crate::plan::{Draft, Drafter, Keeping, keep};
+use crate::plan::{Analysis, Analyzer, Keeping, keep};
 
 /// Without an end, a statement that needs another one that was given up would be tried for ever.
 const ROUNDS: usize = 4;
@@ -17,39 +17,40 @@ pub(super) async fn kept(
     connector: &Connector,
     node: &Node,
     settings: &Settings,
-    drafter: &Drafter<'_>,
+    analyzer: &Analyzer<'_>,
     seen: &KnownTables,
 ) -> Result<Keeping, Unreadable> {
     let Some(time) = settings.policy.keep_dropped else { return Ok(Keeping::default()) };
-    let drafted =
-        |keeping: &Keeping| drafter.draft(&mut seen.catalog.clone(), &keeping.instead).map(|drafts| drafts.statements);
-    let written = drafted(&Keeping::default())?;
+    let analyzed = |keeping: &Keeping| {
+        analyzer.analyze(&mut seen.catalog.clone(), &keeping.instead).map(|analyses| analyses.statements)
+    };
+    let written = analyzed(&Keeping::default())?;
     let mut keeping = keep(&written, &seen.before, &seen.sizes, Term::new(jiff::Timestamp::now(), time));
     if settings.read_only || keeping.instead.is_empty() {
         return Ok(keeping);
     }
     let names = &seen.catalog.settings;
     // Where nothing can be played the rules alone decide, and the plan says so.
-    let Ok(shown) = play(connector, node, &written, &seen.sizes, names).await else { return Ok(keeping) };
-    let refused = |draft: &&Draft| shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some());
-    for draft in written.iter().filter(refused) {
-        keeping.instead.remove(&draft.part_of.written);
+    let Ok(shown) = run_on_copies(connector, node, &written, &seen.sizes, names).await else { return Ok(keeping) };
+    let refused = |analysis: &&Analysis| shown.get(&analysis.index).is_some_and(|seen| seen.refused.is_some());
+    for analysis in written.iter().filter(refused) {
+        keeping.instead.remove(&analysis.part_of.written);
     }
     for _ in 0..ROUNDS {
-        let drafts = drafted(&keeping)?;
-        let Ok(shown) = play(connector, node, &drafts, &seen.sizes, names).await else { break };
+        let analyses = analyzed(&keeping)?;
+        let Ok(shown) = run_on_copies(connector, node, &analyses, &seen.sizes, names).await else { break };
         let mut settled = true;
-        for draft in &drafts {
-            let number = draft.part_of.written;
+        for analysis in &analyses {
+            let number = analysis.part_of.written;
             if !keeping.instead.contains_key(&number) {
                 // A kept column still takes room in each row, and its table differs from one that never had it.
-                let is_refused = |draft: &Draft, by_server: bool| by_server || !draft.problems.is_empty();
-                let now = is_refused(draft, shown.get(&draft.index).is_some_and(|seen| seen.refused.is_some()));
+                let is_refused = |analysis: &Analysis, by_server: bool| by_server || !analysis.problems.is_empty();
+                let now = is_refused(analysis, shown.get(&analysis.index).is_some_and(|seen| seen.refused.is_some()));
                 let mut as_written = written.iter().filter(|one| one.part_of.written == number);
                 if now && !as_written.any(|one| is_refused(one, refused(&one))) {
                     let shares =
-                        |one: &&Draft| one.effect.tables.iter().any(|table| draft.effect.tables.contains(table));
-                    let mut before = drafts.iter().rev().filter(|one| one.index < draft.index).filter(shares);
+                        |one: &&Analysis| one.effect.tables.iter().any(|table| analysis.effect.tables.contains(table));
+                    let mut before = analyses.iter().rev().filter(|one| one.index < analysis.index).filter(shares);
                     if let Some(one) = before.find(|one| keeping.instead.contains_key(&one.part_of.written)) {
                         keeping
                             .give_up(one.part_of.written, format!("the server would then refuse statement {number}."));
@@ -60,13 +61,13 @@ pub(super) async fn kept(
             }
             let algorithm =
                 written.iter().find(|one| one.part_of.written == number).and_then(|one| one.judgement.algorithm);
-            let played = shown.get(&draft.index);
+            let played = shown.get(&analysis.index);
             let why = if let Some(reason) = played.and_then(|seen| seen.refused.as_ref()) {
                 Some(reason.text.clone())
-            } else if let Some(refusal) = draft.problems.first() {
+            } else if let Some(refusal) = analysis.problems.first() {
                 Some(refusal.text.clone())
             } else {
-                let needs = draft.judgement.algorithm.max(played.and_then(|seen| seen.way).map(|way| way.algorithm));
+                let needs = analysis.judgement.algorithm.max(played.and_then(|seen| seen.way).map(|way| way.algorithm));
                 (algorithm.is_some() && needs > algorithm)
                     .then(|| "to keep it would cost more than to drop it.".to_owned())
             };

@@ -23,7 +23,7 @@ mod writer;
 
 pub(super) use cluster_state::observe;
 pub use preflight::{failure, readiness};
-pub use rehearse::{Rehearsed, played};
+pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;
 pub(super) use row_count::looks_at_few;
 pub(crate) use writer::find_writer;
@@ -39,7 +39,7 @@ use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
-use crate::plan::{Drafter, Named, Override, Plan, named_again, redraft};
+use crate::plan::{Analyzer, Named, Override, Plan, named_in_plan, reanalyze};
 
 /// The default timeout for queries that check rows.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -101,22 +101,22 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let database = database.as_deref();
 
     let texts = planning.expand_calls(&request.texts, way, database).await;
-    let drafter = Drafter { texts: &texts, way, database, profile: &planning.profile };
-    let mut tables = planning.read_tables(drafter.named().map_err(unreadable)?, database).await?;
-    let kept = planning.keep_dropped(&drafter, &tables).await?;
+    let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
+    let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
+    let kept = planning.keep_dropped(&analyzer, &tables).await?;
     let analyze = |catalog: &mut Catalog| {
-        drafter.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
+        analyzer.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
     };
-    let drafts = analyze(&mut tables.catalog)?;
-    if drafts.statements.is_empty() {
-        return Err(nothing_to_do(&texts, way, drafts.left_out));
+    let analyses = analyze(&mut tables.catalog)?;
+    if analyses.statements.is_empty() {
+        return Err(nothing_to_do(&texts, way, analyses.left_out));
     }
-    let unparsed = planning.check_syntax(&drafts.statements).await?;
-    let anew = |catalog: &mut Catalog| analyze(catalog).map(|drafts| drafts.statements);
-    let mut rehearsed = planning.rehearse(&tables, drafts.statements, anew).await?;
+    let unparsed = planning.check_syntax(&analyses.statements).await?;
+    let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
+    let mut rehearsed = planning.rehearse(&tables, analyses.statements, anew).await?;
     rehearsed.refused.extend(unparsed);
     let mut planned = decide(&planning, tables, rehearsed).await?;
-    planned.plan.left_out = drafts.left_out;
+    planned.plan.left_out = analyses.left_out;
     Ok(planned)
 }
 
@@ -139,21 +139,21 @@ pub(crate) async fn recheck(
 
     // Its calls are expanded, and its statements rewritten.
     let mut tables =
-        planning.read_tables(Named { unqualified: None, ..named_again(saved, &planning.profile) }, None).await?;
-    let analyze = |catalog: &mut Catalog| Ok(redraft(saved, catalog, &planning.profile));
-    let drafts = analyze(&mut tables.catalog)?;
-    let rehearsed = planning.rehearse(&tables, drafts, analyze).await?;
+        planning.read_tables(Named { unqualified: None, ..named_in_plan(saved, &planning.profile) }, None).await?;
+    let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
+    let analyses = analyze(&mut tables.catalog)?;
+    let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
     decide(&planning, tables, rehearsed).await
 }
 
 /// The stages that a new plan and a saved one end with.
 async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Rehearsed) -> Result<Planned, Failure> {
-    let Rehearsed { mut drafts, refused, finding } = rehearsed;
+    let Rehearsed { mut analyses, refused, finding } = rehearsed;
     tables.findings.extend(finding);
-    let mut obstacles = planning.query_rows(&tables, &mut drafts, refused).await;
-    planning.find_users(&mut tables, &mut drafts, &mut obstacles).await;
-    planning.check_nodes(&tables, &mut drafts, &mut obstacles).await?;
-    let mut plan = planning.choose_methods(&tables, drafts, &obstacles).await;
+    let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
+    planning.find_users(&mut tables, &mut analyses, &mut obstacles).await;
+    planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
+    let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
     planning.order_and_seal(&tables, &mut plan).await;
     let findings = planning.preflight(tables, &plan).await?;
     Ok(Planned { plan, findings })

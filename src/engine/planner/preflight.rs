@@ -45,7 +45,7 @@ async fn copying(
             }
             Ok(())
         };
-        connector.look(connector.node(node)?, look).await?;
+        connector.observe(connector.node(node)?, look).await?;
     }
     Ok(CopyFacts { tool: pt_osc::tool_version().await, tables, leftovers })
 }

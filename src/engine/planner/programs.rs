@@ -13,7 +13,7 @@ pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerP
     let mut why = None;
     for node in connector.nodes() {
         let dialect = profile.settings.dialect;
-        match connector.look(node, async |session| programs(session, dialect).await).await {
+        match connector.observe(node, async |session| programs(session, dialect).await).await {
             Ok(seen) => return Some(seen),
             Err(error) => why = why.or(Some(error)),
         }

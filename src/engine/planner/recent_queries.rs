@@ -5,7 +5,7 @@ use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Reason;
 use crate::engine::usage::{Digests, digests, known, needles};
-use crate::plan::{Draft, taken};
+use crate::plan::{Analysis, taken};
 use crate::reason_code;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
@@ -17,16 +17,22 @@ const UNUSED: &[&str] =
 const MOST: usize = 3;
 
 /// Adds to the statements, and to the conditions of their rolls, the queries that were seen.
-pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &KnownTables, drafts: &mut [Draft]) {
+pub(super) async fn annotate(
+    connector: &Connector,
+    settings: &Settings,
+    seen: &KnownTables,
+    analyses: &mut [Analysis],
+) {
     let programs = seen.programs.as_ref().map_or(&[][..], |programs| &programs.all);
-    let gone = if seen.programs.is_some() { taken(drafts, &seen.before, programs) } else { Vec::new() };
-    let wanted: Vec<(Vec<Wanted>, bool)> = drafts
+    let gone = if seen.programs.is_some() { taken(analyses, &seen.before, programs) } else { Vec::new() };
+    let wanted: Vec<(Vec<Wanted>, bool)> = analyses
         .iter()
-        .map(|draft| {
-            let taken = gone.iter().filter(|(index, thing)| *index == draft.index && !matches!(thing, Thing::Width(_)));
+        .map(|analysis| {
+            let taken =
+                gone.iter().filter(|(index, thing)| *index == analysis.index && !matches!(thing, Thing::Width(_)));
             let mut things: Vec<Thing> = taken.map(|(_, thing)| thing.clone()).collect();
             let takes = !things.is_empty();
-            if draft
+            if analysis
                 .methods
                 .rolling
                 .compatibility
@@ -34,9 +40,9 @@ pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &
                 .iter()
                 .any(|condition| UNUSED.contains(&condition.code.as_str()))
             {
-                let table = draft.effect.tables.first();
+                let table = analysis.effect.tables.first();
                 things.extend(
-                    table.into_iter().flat_map(|table| draft.columns.iter().map(|name| Thing::column(table, name))),
+                    table.into_iter().flat_map(|table| analysis.columns.iter().map(|name| Thing::column(table, name))),
                 );
             }
             things.sort();
@@ -53,16 +59,16 @@ pub(super) async fn annotate(connector: &Connector, settings: &Settings, seen: &
         return;
     }
     let known = known(&seen.before);
-    for (draft, (wanted, takes)) in drafts.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
-        let home = draft.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
+    for (analysis, (wanted, takes)) in analyses.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
+        let home = analysis.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
         let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
-        digests.seen.iter().for_each(|(source, seen)| finder.look(seen, source));
+        digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
         let summary = summary(&found, &digests);
         if *takes && !found.is_empty() {
-            draft.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
+            analysis.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
         }
-        for condition in &mut draft.methods.rolling.compatibility.conditions {
+        for condition in &mut analysis.methods.rolling.compatibility.conditions {
             if UNUSED.contains(&condition.code.as_str()) {
                 condition.text = format!("{} {summary}", condition.text);
             }

@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{COPY_TOOL, DataCheck, Draft, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+use crate::plan::{Analysis, COPY_TOOL, DataCheck, Plan, ROWS_UNCHECKED, Values, beyond_reading};
 
 /// What is found against a roll only.
 const MISFIT: &str = "rows-misfit";
@@ -22,27 +22,27 @@ const AT_ONCE: usize = 3;
 pub(super) async fn ask(
     connector: &Connector,
     node: &Node,
-    draft: &Draft,
+    analysis: &Analysis,
     wish: &Choices<'_>,
 ) -> (Vec<Reason>, Option<Reason>) {
     let end = Instant::now() + wish.check_timeout;
-    let guard = draft.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
+    let guard = analysis.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
     // What the user wrote is only evaluated where it reads.
-    let does = |check: &DataCheck| beyond_reading(&check.all, draft.dialect);
+    let does = |check: &DataCheck| beyond_reading(&check.all, analysis.dialect);
     let checks =
-        draft.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
+        analysis.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
     let questions: Vec<(Option<&DataCheck>, String)> =
         guard.map(|guard| (None, guard.to_owned())).into_iter().chain(checks).collect();
     let answers: Vec<Result<Rows, ClusterError>> = stream::iter(questions.iter().map(async |(check, sql)| {
-        let settings = check.filter(|check| check.as_written).map(|_| draft.source.session.as_slice());
-        question(connector, node, sql, (draft, settings), end).await
+        let settings = check.filter(|check| check.as_written).map(|_| analysis.source.session.as_slice());
+        question(connector, node, sql, (analysis, settings), end).await
     }))
     .buffered(AT_ONCE)
     .collect()
     .await;
     let accepted = wish.accepted.iter().any(|code| code == ROWS_UNCHECKED);
     let (mut found, mut misfit) = (Vec::new(), None);
-    for check in draft.data.data_checks.iter().filter(|_| !accepted) {
+    for check in analysis.data.data_checks.iter().filter(|_| !accepted) {
         found.extend(does(check).map(|does| unasked(check, &format!("the question {does}"))));
     }
     for ((check, sql), answer) in questions.into_iter().zip(answers) {
@@ -66,7 +66,7 @@ pub(super) async fn ask(
     (found, misfit)
 }
 
-/// Takes the shadow column and the table copy from the drafts whose rows they might not convert as ALTER TABLE does. Only
+/// Takes the shadow column and the table copy from the analyses whose rows they might not convert as ALTER TABLE does. Only
 /// statements for which `plan` has chosen one of them are asked. Returns whether the plan must be built again.
 ///
 /// What cannot be asked today, or not in time, the run asks before it begins the statement.
@@ -74,27 +74,28 @@ pub(super) async fn rule_out_copies(
     connector: &Connector,
     node: &Node,
     plan: &Plan,
-    drafts: &mut [Draft],
+    analyses: &mut [Analysis],
     wish: &Choices<'_>,
 ) -> bool {
     let mut ruled_out = false;
-    for (planned, draft) in plan.statements.iter().zip(drafts) {
-        let checks = match (&planned.new_column, draft.data.rows_met.today.as_deref().zip(draft.after.as_deref())) {
-            (_, None) => continue,
-            (Some(shadow), _) => shadow.irregular.clone(),
-            (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
-            _ => continue,
-        };
+    for (planned, analysis) in plan.statements.iter().zip(analyses) {
+        let checks =
+            match (&planned.shadow_column, analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
+                (_, None) => continue,
+                (Some(shadow), _) => shadow.irregular.clone(),
+                (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
+                _ => continue,
+            };
         let end = Instant::now() + wish.check_timeout;
         for check in checks {
-            let rows = question(connector, node, &check.sql, (draft, Some(&draft.source.session)), end).await;
+            let rows = question(connector, node, &check.sql, (analysis, Some(&analysis.source.session)), end).await;
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
-            draft.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
-            draft.methods.alternatives.retain(|other| other.code != COPY_TOOL);
-            if draft.methods.new_column.take().is_some() {
-                draft.methods.no_shadow = Some(format!("there are {found}"));
+            analysis.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
+            analysis.methods.alternatives.retain(|other| other.code != COPY_TOOL);
+            if analysis.methods.shadow_column.take().is_some() {
+                analysis.methods.no_shadow = Some(format!("there are {found}"));
             }
             ruled_out = true;
             break;
@@ -108,7 +109,7 @@ async fn question(
     connector: &Connector,
     node: &Node,
     sql: &str,
-    (draft, settings): (&Draft, Option<&[String]>),
+    (analysis, settings): (&Analysis, Option<&[String]>),
     end: Instant,
 ) -> Result<Rows, ClusterError> {
     let ask = async |session: &mut Session| {
@@ -116,12 +117,12 @@ async fn question(
             // What the user wrote means here what it will mean in the statement: `"x"` is a text, or a name.
             session.query("SET SESSION sql_mode = @@GLOBAL.sql_mode").await?;
             for set in settings {
-                let _ = session::set(session, set, draft.dialect, draft.source.database.as_deref()).await?;
+                let _ = session::set(session, set, analysis.dialect, analysis.source.database.as_deref()).await?;
             }
         }
         session.ask(sql, end.saturating_duration_since(Instant::now())).await
     };
-    connector.look(node, ask).await
+    connector.observe(node, ask).await
 }
 
 /// Rows of today would be cut while two schemas live side by side.

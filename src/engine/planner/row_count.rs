@@ -6,7 +6,7 @@ use crate::cluster::{Connector, Node, Session, quote_name};
 use crate::dml::written_rows;
 use crate::engine::scratch::session;
 use crate::plan::facts::TableName;
-use crate::plan::{Draft, ONE_TRANSACTION, Part, beyond_reading};
+use crate::plan::{Analysis, ONE_TRANSACTION, StatementRole, beyond_reading};
 use crate::sql::Dialect;
 
 /// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
@@ -44,8 +44,8 @@ async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> b
 }
 
 /// Whether a statement writes so few rows that one transaction will do, however many it reads.
-async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], limit: Duration) -> bool {
-    let Some(query) = written_rows(&draft.source.sql, draft.dialect) else { return false };
+async fn writes_few(session: &mut Session, analysis: &Analysis, tables: &[TableName], limit: Duration) -> bool {
+    let Some(query) = written_rows(&analysis.source.sql, analysis.dialect) else { return false };
     if !only_reads(session, &query, tables).await {
         return false;
     }
@@ -55,28 +55,35 @@ async fn writes_few(session: &mut Session, draft: &Draft, tables: &[TableName], 
 
 /// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
 /// size of the table counts.
-pub(super) async fn count_rows(connector: &Connector, node: &Node, drafts: &mut [Draft], most: u64, limit: Duration) {
-    let is_wanted = |draft: &Draft| draft.part == Part::Rows && !draft.backfill.few;
-    let Some(last) = drafts.iter().rposition(is_wanted) else { return };
+pub(super) async fn count_rows(
+    connector: &Connector,
+    node: &Node,
+    analyses: &mut [Analysis],
+    most: u64,
+    limit: Duration,
+) {
+    let is_wanted = |analysis: &Analysis| analysis.role == StatementRole::Rows && !analysis.backfill.few;
+    let Some(last) = analyses.iter().rposition(is_wanted) else { return };
     let mut session = connector.session(node).await.ok();
     let mut database = None;
-    for draft in &mut drafts[..=last] {
+    for analysis in &mut analyses[..=last] {
         let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
-        if let Some(name) = draft.source.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
+        if let Some(name) = analysis.source.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
             // One that is not there yet has no rows to count either.
             let _ = session.query(&format!("USE {}", quote_name(name))).await;
             database = Some(name.clone());
         }
-        if draft.part == Part::Session {
-            let _ = session::set(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await;
+        if analysis.role == StatementRole::Session {
+            let _ = session::set(session, &analysis.source.sql, analysis.dialect, analysis.source.database.as_deref())
+                .await;
         }
-        if !is_wanted(draft) {
+        if !is_wanted(analysis) {
             continue;
         }
-        let tables: Vec<TableName> = draft.effect.tables.iter().chain(&draft.mentions).cloned().collect();
-        draft.backfill.few = looks_at_few(session, &draft.source.sql, &tables, most).await
-            || draft.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
-                && writes_few(session, draft, &tables, limit).await;
+        let tables: Vec<TableName> = analysis.effect.tables.iter().chain(&analysis.mentions).cloned().collect();
+        analysis.backfill.few = looks_at_few(session, &analysis.source.sql, &tables, most).await
+            || analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
+                && writes_few(session, analysis, &tables, limit).await;
     }
     if let Some(session) = session {
         session.close().await;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
-use super::rehearse::{Rehearsed, played};
+use super::rehearse::{Rehearsed, rehearse};
 use super::tables::KnownTables;
 use super::{
     Choices, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count, syntax, tables,
@@ -15,14 +15,14 @@ use crate::config::Settings;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::engine::runtime::pt_osc;
-use crate::engine::scratch::expand_calls::follow;
+use crate::engine::scratch::expand_calls::expand_calls;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::{
-    Draft, Drafter, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards, UnqualifiedName,
-    WantedWatch, accounts, build, defer_row_checks, whole_up_to,
+    Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards,
+    UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, whole_up_to,
 };
 
 /// How long a run that is to begin waits for nodes that have to catch up first.
@@ -78,7 +78,7 @@ impl<'a> Planning<'a> {
         let mut texts = texts.to_vec();
         if !self.settings.read_only
             && let Err(error) =
-                follow(self.connector, self.spare, &mut texts, way, database, &self.profile.settings).await
+                expand_calls(self.connector, self.spare, &mut texts, way, database, &self.profile.settings).await
         {
             tracing::warn!("The statements that the migration calls or prepares could not be read. {error}");
         }
@@ -91,12 +91,12 @@ impl<'a> Planning<'a> {
             return Err(self.without_database(unqualified).await);
         }
         self.connector.waits_for("reading the tables concerned");
-        Ok(tables::look(self.connector, &named, &self.profile, database).await)
+        Ok(tables::read_tables(self.connector, &named, &self.profile, database).await)
     }
 
     /// Finds the statements that keep what the migration drops.
-    pub(super) async fn keep_dropped(&self, drafter: &Drafter<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
-        keep_dropped::kept(self.connector, self.spare, self.settings, drafter, tables).await.map_err(unreadable)
+    pub(super) async fn keep_dropped(&self, analyzer: &Analyzer<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
+        keep_dropped::kept(self.connector, self.spare, self.settings, analyzer, tables).await.map_err(unreadable)
     }
 
     /// What is known before the rows are asked. Rows and privileges stand in the way of a statement's parts as of the whole.
@@ -114,19 +114,20 @@ impl<'a> Planning<'a> {
     }
 
     /// The statements that the server's own parser refuses.
-    pub(super) async fn check_syntax(&self, drafts: &[Draft]) -> Result<BTreeMap<usize, Reason>, Failure> {
+    pub(super) async fn check_syntax(&self, analyses: &[Analysis]) -> Result<BTreeMap<usize, Reason>, Failure> {
         self.connector.waits_for("checking the syntax on a server");
-        syntax::check(self.connector, self.spare, drafts).await.map_err(unseen)
+        syntax::check(self.connector, self.spare, analyses).await.map_err(unseen)
     }
 
     /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
     pub(super) async fn rehearse(
         &self,
         tables: &KnownTables,
-        drafts: Vec<Draft>,
-        anew: impl Fn(&mut Catalog) -> Result<Vec<Draft>, Failure>,
+        analyses: Vec<Analysis>,
+        anew: impl Fn(&mut Catalog) -> Result<Vec<Analysis>, Failure>,
     ) -> Result<Rehearsed, Failure> {
-        played(self.connector, self.spare, self.settings.read_only, (&tables.before, &tables.sizes), drafts, anew).await
+        rehearse(self.connector, self.spare, self.settings.read_only, (&tables.before, &tables.sizes), analyses, anew)
+            .await
     }
 
     /// Counts the rows of row changes, and looks for rows on which a schema change would fail. `refused` is what the server
@@ -134,18 +135,18 @@ impl<'a> Planning<'a> {
     pub(super) async fn query_rows(
         &self,
         tables: &KnownTables,
-        drafts: &mut [Draft],
+        analyses: &mut [Analysis],
         refused: BTreeMap<usize, Reason>,
     ) -> Obstacles {
         let (most, limit) = (whole_up_to(&self.settings.policy), self.choices.check_timeout);
-        row_count::count_rows(self.connector, self.spare, drafts, most, limit).await;
-        defer_row_checks(drafts, &tables.sizes);
+        row_count::count_rows(self.connector, self.spare, analyses, most, limit).await;
+        defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
-        for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
-            self.connector.waits_for(format!("checking whether statement {} can run on the rows", draft.index));
-            let (found, misfit) = row_checks::ask(self.connector, self.spare, draft, &self.choices).await;
-            obstacles.of_statements.extend((!found.is_empty()).then_some((draft.index, found)));
-            obstacles.misfits.extend(misfit.map(|misfit| (draft.index, misfit)));
+        for analysis in analyses.iter().filter(|analysis| analysis.is_valid_change()) {
+            self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
+            let (found, misfit) = row_checks::ask(self.connector, self.spare, analysis, &self.choices).await;
+            obstacles.of_statements.extend((!found.is_empty()).then_some((analysis.index, found)));
+            obstacles.misfits.extend(misfit.map(|misfit| (analysis.index, misfit)));
         }
         for (index, reason) in refused {
             // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
@@ -155,26 +156,31 @@ impl<'a> Planning<'a> {
     }
 
     /// Finds the stored programs and recent queries that use what the migration takes away.
-    pub(super) async fn find_users(&self, tables: &mut KnownTables, drafts: &mut [Draft], obstacles: &mut Obstacles) {
-        dependents::annotate(tables, drafts, &mut obstacles.of_statements, self.choices.accepted);
-        recent_queries::annotate(self.connector, self.settings, tables, drafts).await;
+    pub(super) async fn find_users(
+        &self,
+        tables: &mut KnownTables,
+        analyses: &mut [Analysis],
+        obstacles: &mut Obstacles,
+    ) {
+        dependents::annotate(tables, analyses, &mut obstacles.of_statements, self.choices.accepted);
+        recent_queries::annotate(self.connector, self.settings, tables, analyses).await;
     }
 
     /// Finds what the nodes would refuse or not replicate, and where no guard trigger can be made.
     pub(super) async fn check_nodes(
         &self,
         tables: &KnownTables,
-        drafts: &mut [Draft],
+        analyses: &mut [Analysis],
         obstacles: &mut Obstacles,
     ) -> Result<(), Failure> {
         let (connector, all) = (self.connector, &self.cluster.nodes);
-        let found = unreplicated::obstacles(connector, self.spare, all, tables, drafts, &self.choices).await;
+        let found = unreplicated::obstacles(connector, self.spare, all, tables, analyses, &self.choices).await;
         for (index, reason) in found.map_err(unseen)? {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
-        guards::annotate(connector, self.settings, all, tables, drafts).await;
-        obstacles.unguardable = guards::unguardable(connector, self.spare, all, tables, drafts).await;
-        let watched = drafts.iter().flat_map(|draft| &draft.backfill.watches).map(WantedWatch::table);
+        guards::annotate(connector, self.settings, all, tables, analyses).await;
+        obstacles.unguardable = guards::unguardable(connector, self.spare, all, tables, analyses).await;
+        let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
         obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
         Ok(())
@@ -184,20 +190,20 @@ impl<'a> Planning<'a> {
     pub(super) async fn choose_methods(
         &self,
         tables: &KnownTables,
-        mut drafts: Vec<Draft>,
+        mut analyses: Vec<Analysis>,
         obstacles: &Obstacles,
     ) -> Plan {
         let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
         let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
-        let mut plan = build(drafts.clone(), &situation);
+        let mut plan = build(analyses.clone(), &situation);
         // The tool takes its time to say that it is there, so it is asked only where it matters.
         let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
         if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
             situation.copies = true;
-            plan = build(drafts.clone(), &situation);
+            plan = build(analyses.clone(), &situation);
         }
-        if row_checks::rule_out_copies(self.connector, self.spare, &plan, &mut drafts, &self.choices).await {
-            plan = build(drafts, &situation);
+        if row_checks::rule_out_copies(self.connector, self.spare, &plan, &mut analyses, &self.choices).await {
+            plan = build(analyses, &situation);
         }
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
@@ -235,7 +241,7 @@ impl<'a> Planning<'a> {
                 "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
             session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
         };
-        let found = self.connector.look(self.spare, find).await.unwrap_or_default();
+        let found = self.connector.observe(self.spare, find).await.unwrap_or_default();
         match found.as_slice() {
             [only] => failure.hint(format!("The database `{only}` has one of that name: add `--database {only}`.")),
             [] => failure.hint("Add `--database NAME`."),

@@ -8,7 +8,7 @@ use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::engine::scratch::database::server_only;
 use crate::engine::scratch::session::{reads_alike, set};
-use crate::plan::{Draft, Part};
+use crate::plan::{Analysis, StatementRole};
 use crate::reason_code;
 use crate::sql::hex_text;
 
@@ -28,56 +28,62 @@ const LONGEST: usize = 4_000_000;
 pub(super) async fn check(
     connector: &Connector,
     node: &Node,
-    drafts: &[Draft],
+    analyses: &[Analysis],
 ) -> Result<BTreeMap<usize, Reason>, ClusterError> {
     let mut session = connector.session(node).await?;
     let mut unreadable = BTreeMap::new();
     let mut database = None;
     let mut read_as = None;
-    for draft in drafts {
-        if draft.source.database != database {
-            database.clone_from(&draft.source.database);
+    for analysis in analyses {
+        if analysis.source.database != database {
+            database.clone_from(&analysis.source.database);
             // Without a default database the parser stops at the first name that lacks one. A database that is only
             // made by this very plan is not there yet; then it stops at that name, which is no syntax error.
             if let Some(name) = &database {
                 server_only(session.query(&format!("USE {}", quote_name(name))).await)?;
             }
         }
-        let sql = match draft.part {
+        let sql = match analysis.role {
             // The rules know better words.
-            _ if !draft.problems.is_empty() => continue,
-            Part::Change => reads(draft),
+            _ if !analysis.problems.is_empty() => continue,
+            StatementRole::Change => reads(analysis),
             // The server prepares no EXECUTE.
-            Part::Rows if draft.effect.kind == Kind::Execute => continue,
-            Part::Rows if draft.source.sql.len() < LONGEST => reads(draft),
+            StatementRole::Rows if analysis.effect.kind == Kind::Execute => continue,
+            StatementRole::Rows if analysis.source.sql.len() < LONGEST => reads(analysis),
             // sql_mode and character sets decide how the statements after them are read.
-            Part::Session => {
+            StatementRole::Session => {
                 read_as = None;
-                let reason =
-                    match set(&mut session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await {
-                        Ok(done) => done.err().map(|does| {
-                            let text = format!(
-                                "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
-                            );
-                            Reason::new("query-refused", text)
-                        }),
-                        Err(error) => answer(draft, Err(error))?,
-                    };
-                unreadable.extend(reason.map(|reason| (draft.index, reason)));
+                let reason = match set(
+                    &mut session,
+                    &analysis.source.sql,
+                    analysis.dialect,
+                    analysis.source.database.as_deref(),
+                )
+                .await
+                {
+                    Ok(done) => done.err().map(|does| {
+                        let text = format!(
+                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
+                        );
+                        Reason::new("query-refused", text)
+                    }),
+                    Err(error) => answer(analysis, Err(error))?,
+                };
+                unreadable.extend(reason.map(|reason| (analysis.index, reason)));
                 continue;
             }
             // An unknown statement head is most likely a typing error, and the server says where it is.
-            Part::Foreign(_) if draft.effect.kind == Kind::Unknown => reads(draft),
-            Part::Rows | Part::LeftOut(_) | Part::Foreign(_) => continue,
+            StatementRole::Unsupported(_) if analysis.effect.kind == Kind::Unknown => reads(analysis),
+            StatementRole::Rows | StatementRole::LeftOut(_) | StatementRole::Unsupported(_) => continue,
         };
-        if read_as != Some(draft.dialect) && !reads_alike(&mut session, draft.dialect).await? {
-            unreadable.insert(draft.index, read_otherwise());
+        if read_as != Some(analysis.dialect) && !reads_alike(&mut session, analysis.dialect).await? {
+            unreadable.insert(analysis.index, read_otherwise());
             // So would it read what follows.
             break;
         }
-        read_as = Some(draft.dialect);
-        if let Some(reason) = answer(draft, session.query(&sql).await)? {
-            unreadable.insert(draft.index, reason);
+        read_as = Some(analysis.dialect);
+        if let Some(reason) = answer(analysis, session.query(&sql).await)? {
+            unreadable.insert(analysis.index, reason);
         }
     }
     session.close().await;
@@ -85,10 +91,10 @@ pub(super) async fn check(
 }
 
 /// What the server's parser has against a text.
-fn answer(draft: &Draft, answer: Result<Rows, ClusterError>) -> Result<Option<Reason>, ClusterError> {
+fn answer(analysis: &Analysis, answer: Result<Rows, ClusterError>) -> Result<Option<Reason>, ClusterError> {
     match answer {
         Err(ClusterError::Server { code, message, .. }) if OF_THE_TEXT.contains(&code) => {
-            Ok(Some(syntax_error(draft, &message)))
+            Ok(Some(syntax_error(analysis, &message)))
         }
         answer => server_only(answer).map(|()| None),
     }
@@ -101,27 +107,27 @@ fn read_otherwise() -> Reason {
     Reason::new("setting-refused", text)
 }
 
-fn reads(draft: &Draft) -> String {
+fn reads(analysis: &Analysis) -> String {
     // In the server's own sql_mode, which decides how the statement is read.
-    format!("PREPARE galera_schema_reads FROM {}", hex_text(&draft.source.sql))
+    format!("PREPARE galera_schema_reads FROM {}", hex_text(&analysis.source.sql))
 }
 
-fn syntax_error(draft: &Draft, message: &str) -> Reason {
-    let (line, column) = place(draft, message);
+fn syntax_error(analysis: &Analysis, message: &str) -> Reason {
+    let (line, column) = place(analysis, message);
     let near =
         near(message).map_or_else(String::new, |near| format!(" near `{}`", near.lines().next().unwrap_or(near)));
     // The first sentence says what is wrong; what follows it repeats the text.
     let says = message.split("; check the manual").next().unwrap_or(message).trim_end_matches('.');
-    let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", draft.source.file);
+    let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", analysis.source.file);
     Reason::new(reason_code::REFUSED_BY_SERVER, text)
 }
 
 /// The file's line and column, both 1-based, for `.. near 'TEXT' at line N`, where N counts from the statement's first
 /// line and TEXT begins at the place (and is cut after 80 characters).
-fn place(draft: &Draft, message: &str) -> (usize, usize) {
-    let Some(near) = near(message) else { return (draft.source.line, draft.column) };
+fn place(analysis: &Analysis, message: &str) -> (usize, usize) {
+    let Some(near) = near(message) else { return (analysis.source.line, analysis.column) };
     let number = message.rsplit(" at line ").next().and_then(|tail| tail.trim().parse::<usize>().ok()).unwrap_or(1);
-    let line = draft.source.sql.lines().nth(number - number.min(1)).unwrap_or_default();
+    let line = analysis.source.sql.lines().nth(number - number.min(1)).unwrap_or_default();
     let first = near.lines().next().unwrap_or_default();
     // The last place at which it stands is the best guess when a text repeats itself; the server says nothing better.
     let column = match line.rfind(first) {
@@ -129,8 +135,8 @@ fn place(draft: &Draft, message: &str) -> (usize, usize) {
         // An empty text stands for the end of the statement.
         _ => line.chars().count(),
     };
-    let before = if number <= 1 { draft.column } else { 1 };
-    (draft.source.line + number.max(1) - 1, before + column)
+    let before = if number <= 1 { analysis.column } else { 1 };
+    (analysis.source.line + number.max(1) - 1, before + column)
 }
 
 fn near(message: &str) -> Option<&str> {

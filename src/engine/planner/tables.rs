@@ -37,7 +37,7 @@ pub(super) struct KnownTables {
 const CATCH_UP: Duration = Duration::from_secs(30);
 
 /// Looks at the tables on all nodes.
-pub(super) async fn look(
+pub(super) async fn read_tables(
     connector: &Connector,
     named: &Named,
     profile: &ServerProfile,
@@ -61,7 +61,7 @@ pub(super) async fn look(
         seen.programs = programs::read(connector, named, profile).await;
         return seen;
     }
-    let look = async |which: Tables<'_>| connector.look_at_all(async |session| tables(session, which).await).await;
+    let look = async |which: Tables<'_>| connector.observe_all(async |session| tables(session, which).await).await;
     let (snapshots, mut sizes, of_databases, programs) = tokio::join!(
         snapshots(connector, &names),
         look(Tables::Named(&names)),

@@ -13,7 +13,8 @@ use crate::ddl::model::{Column, Lookup, Table};
 use crate::engine::usage::known;
 use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
 use crate::plan::{
-    Draft, Part, ROWS_UNCHECKED, SchemaSoFar, against_wsrep_mode, is_unreplicated, not_replicated, zones_differ,
+    Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, against_wsrep_mode, is_unreplicated, not_replicated,
+    zones_differ,
 };
 use crate::usage::{Program, lower};
 use crate::verify::SYSTEM_DATABASES;
@@ -24,54 +25,57 @@ pub(super) async fn obstacles(
     node: &Node,
     nodes: &[NodeObservation],
     seen: &KnownTables,
-    drafts: &[Draft],
+    analyses: &[Analysis],
     choices: &Choices<'_>,
 ) -> Result<Vec<(usize, Reason)>, ClusterError> {
     let mut found: Vec<(usize, Reason)> = Vec::new();
-    let changes = drafts.iter().filter(|draft| draft.is_valid_change());
+    let changes = analyses.iter().filter(|analysis| analysis.is_valid_change());
     found.extend(
-        changes.filter_map(|draft| Some((draft.index, zones_differ(draft.methods.zone_use.as_ref()?, nodes)?))),
+        changes
+            .filter_map(|analysis| Some((analysis.index, zones_differ(analysis.methods.zone_use.as_ref()?, nodes)?))),
     );
     let Some((_, server)) = seen_nodes(nodes).next() else { return Ok(found) };
     if server.global("wsrep_mode").is_some_and(|modes| !modes.is_empty()) {
         let mut schema = SchemaSoFar::new(&seen.before, &[]);
-        for draft in drafts {
-            found.extend(against_wsrep_mode(draft, &schema, server).map(|why| (draft.index, why)));
-            schema.follow(draft);
+        for analysis in analyses {
+            found.extend(against_wsrep_mode(analysis, &schema, server).map(|why| (analysis.index, why)));
+            schema.follow(analysis);
         }
     }
     let own_rows = seen.sizes.values().any(|facts| facts.engine.as_deref().is_some_and(is_unreplicated));
-    if !own_rows && !drafts.iter().any(|draft| draft.part == Part::Rows || draft.backfill.filled) {
+    if !own_rows && !analyses.iter().any(|analysis| analysis.role == StatementRole::Rows || analysis.backfill.filled) {
         return Ok(found);
     }
     let known = known(&seen.before);
-    let mut schema = SchemaSoFar::new(&seen.before, &programs_run(connector, node, seen, drafts).await?);
+    let mut schema = SchemaSoFar::new(&seen.before, &programs_run(connector, node, seen, analyses).await?);
     // Tables that only programs name, and the statements that write to them.
     let mut elsewhere: BTreeMap<TableName, Vec<usize>> = BTreeMap::new();
     let mut compared = BTreeSet::new();
-    for draft in drafts {
-        for name in (draft.part == Part::Rows).then(|| schema.written_by(draft, &known)).into_iter().flatten() {
+    for analysis in analyses {
+        for name in
+            (analysis.role == StatementRole::Rows).then(|| schema.written_by(analysis, &known)).into_iter().flatten()
+        {
             match schema.table(&name) {
                 Some(table) if !table.temporary && is_unreplicated(&table.options.engine) => {
-                    found.push((draft.index, not_replicated(&name, &table.options.engine, server)));
+                    found.push((analysis.index, not_replicated(&name, &table.options.engine, server)));
                 }
                 Some(_) => {}
-                None => elsewhere.entry(name).or_default().push(draft.index),
+                None => elsewhere.entry(name).or_default().push(analysis.index),
             }
         }
-        if let Some((name, engine)) = draft.effect.tables.first().zip(schema.filled_engine(draft))
+        if let Some((name, engine)) = analysis.effect.tables.first().zip(schema.filled_engine(analysis))
             && is_unreplicated(&engine)
         {
-            found.push((draft.index, not_replicated(name, &engine, server)));
+            found.push((analysis.index, not_replicated(name, &engine, server)));
         }
-        for name in taken_over(draft, &schema) {
+        for name in taken_over(analysis, &schema) {
             let today = seen.before.table(Some(&name.database), &name.table).table();
             let Some(table) = today.filter(|table| is_unreplicated(&table.options.engine)) else { continue };
             if !SYSTEM_DATABASES.contains(&name.database.as_str()) && compared.insert(name.clone()) {
-                found.extend(differences(connector, &name, table, choices).await.map(|why| (draft.index, why)));
+                found.extend(differences(connector, &name, table, choices).await.map(|why| (analysis.index, why)));
             }
         }
-        schema.follow(draft);
+        schema.follow(analysis);
     }
     if !elsewhere.is_empty() {
         // Names in programs are known in lower case only.
@@ -79,7 +83,7 @@ pub(super) async fn obstacles(
             .filter(|name| elsewhere.keys().any(|table| table.database.eq_ignore_ascii_case(name)))
             .cloned()
             .collect();
-        let there = connector.look(node, async |session| tables(session, Tables::Of(&databases)).await).await?;
+        let there = connector.observe(node, async |session| tables(session, Tables::Of(&databases)).await).await?;
         for (name, facts) in there.tables.iter().filter(|(name, _)| !seen.sizes.contains_key(name)) {
             let Some(engine) = facts.engine.as_deref().filter(|engine| is_unreplicated(engine)) else { continue };
             let writers = elsewhere.get(&lower(name)).into_iter().flatten();
@@ -94,39 +98,39 @@ async fn programs_run(
     connector: &Connector,
     node: &Node,
     seen: &KnownTables,
-    drafts: &[Draft],
+    analyses: &[Analysis],
 ) -> Result<Vec<Program>, ClusterError> {
     let leads_on = |name: &TableName| {
         let home = seen.before.databases.get(&name.database);
         seen.before.table(Some(&name.database), &name.table) == Lookup::View
             || home.is_some_and(|home| !home.programs.is_empty())
     };
-    let mut writes = drafts.iter().filter(|draft| draft.part == Part::Rows);
-    if !writes.any(|draft| draft.effect.kind != Kind::Dml || draft.effect.tables.iter().any(leads_on)) {
+    let mut writes = analyses.iter().filter(|analysis| analysis.role == StatementRole::Rows);
+    if !writes.any(|analysis| analysis.effect.kind != Kind::Dml || analysis.effect.tables.iter().any(leads_on)) {
         return Ok(Vec::new());
     }
     let dialect = seen.before.settings.dialect;
     match &seen.programs {
         Some(read) => Ok(read.all.clone()),
-        None => Ok(connector.look(node, async |session| programs(session, dialect).await).await?.all),
+        None => Ok(connector.observe(node, async |session| programs(session, dialect).await).await?.all),
     }
 }
 
 /// The tables of today whose rows a statement takes over into a table that is replicated.
-fn taken_over(draft: &Draft, schema: &SchemaSoFar) -> Vec<TableName> {
-    if draft.part == Part::Rows || draft.backfill.filled {
-        return draft
+fn taken_over(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
+    if analysis.role == StatementRole::Rows || analysis.backfill.filled {
+        return analysis
             .effect
             .tables
             .iter()
-            .chain(&draft.mentions)
-            .filter(|name| !draft.effect.names.contains(name))
+            .chain(&analysis.mentions)
+            .filter(|name| !analysis.effect.names.contains(name))
             .cloned()
             .collect();
     }
-    let before = draft.effect.tables.first().and_then(|name| schema.table(name));
-    let converts = before.zip(draft.after.as_deref()).is_some_and(|(old, new)| !old.is_innodb() && new.is_innodb());
-    draft.data.weighs.clone().filter(|_| converts && draft.effect.kind == Kind::AlterTable).unwrap_or_default()
+    let before = analysis.effect.tables.first().and_then(|name| schema.table(name));
+    let converts = before.zip(analysis.after.as_deref()).is_some_and(|(old, new)| !old.is_innodb() && new.is_innodb());
+    analysis.data.weighs.clone().filter(|_| converts && analysis.effect.kind == Kind::AlterTable).unwrap_or_default()
 }
 
 /// Why the nodes are not known to hold the same rows in a table.
@@ -135,7 +139,7 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
     let sql = checksum(name, table);
     let ask = async |session: &mut Session| session.ask(&sql, choices.check_timeout).await?.scalar::<String>();
     let mut sums: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (node, answer) in connector.nodes().iter().zip(connector.look_at_all(ask).await) {
+    for (node, answer) in connector.nodes().iter().zip(connector.observe_all(ask).await) {
         match answer {
             Ok(sum) => sums.entry(sum.unwrap_or_default()).or_default().push(&node.name),
             Err(_) if choices.accepted.iter().any(|code| code == ROWS_UNCHECKED) => {}

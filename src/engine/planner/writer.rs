@@ -68,7 +68,7 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &
             }
             Ok(found)
         };
-        connector.look(node, look).await.unwrap_or_default()
+        connector.observe(node, look).await.unwrap_or_default()
     };
     join_all(connector.nodes().iter().map(of_node)).await.into_iter().flatten().collect()
 }

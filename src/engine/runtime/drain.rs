@@ -99,7 +99,7 @@ pub(crate) async fn wait_until_ready(
 ) -> Result<Ready, String> {
     let deadline = Instant::now() + within;
     loop {
-        let look = async { connector.look(connector.node(name)?, unfit).await };
+        let look = async { connector.observe(connector.node(name)?, unfit).await };
         let why = match look.await {
             Ok(None) => return Ok(Ready(())),
             Ok(Some(why)) => why.to_owned(),

@@ -1,7 +1,7 @@
 //! What the objects of a pass look like on one node, in a form that can be compared.
 
 use crate::cluster::{ClusterError, Session, snapshot};
-use crate::ddl::NEW_COLUMN_PREFIX;
+use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
 use crate::plan::PlannedStatement;
 use crate::plan::facts::TableName;
@@ -51,7 +51,7 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
         if let Some(copy) = &statement.copy {
             passing.extend(copy.triggers().map(|trigger| (copy.database.clone(), trigger)));
         }
-        hiding.extend(statement.new_column.iter().map(|change| change.table.clone()));
+        hiding.extend(statement.shadow_column.iter().map(|change| change.table.clone()));
         users |= is_on_users(statement.effect.kind);
         wide |= statement.idempotence.reaches_others;
         databases.extend(statement.table().map(|table| table.database).or_else(|| statement.source.database.clone()));
@@ -86,7 +86,7 @@ pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Res
     for table in &objects.hiding {
         let object = Object::new(ObjectKind::Table, &table.database, &table.table);
         if let Some(Definition::Known { sql, .. }) = snapshot.objects.get_mut(&object) {
-            let hidden = format!("`{NEW_COLUMN_PREFIX}");
+            let hidden = format!("`{SHADOW_COLUMN_PREFIX}");
             *sql = sql.lines().filter(|line| !line.trim_start().starts_with(&hidden)).collect::<Vec<_>>().join("\n");
         }
     }

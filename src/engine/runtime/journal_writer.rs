@@ -190,7 +190,11 @@ impl JournalWriter {
     ///
     /// # Errors
     /// As [`JournalWriter::begin`]: also when its process lives.
-    pub async fn look(connector: &Connector, settings: &Settings, kind: RunKind) -> Result<Option<FoundRun>, Failure> {
+    pub async fn find_run(
+        connector: &Connector,
+        settings: &Settings,
+        kind: RunKind,
+    ) -> Result<Option<FoundRun>, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         if !journal.exists().await? || journal.open_run(Some(kind)).await?.is_none() {
             return Ok(None);

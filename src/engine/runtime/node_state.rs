@@ -117,7 +117,7 @@ impl Look {
     }
 }
 
-pub(crate) async fn look(
+pub(crate) async fn read_node(
     observer: &mut Option<Session>,
     connector: &Connector,
     node: &Node,

@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// # Errors
 /// When the journal cannot be read.
 pub(crate) async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
-    look(connector, settings, false).await
+    find_open_run(connector, settings, false).await
 }
 
 /// The run of that id, if the journal says that it is running, and its process has ended.
@@ -45,7 +45,11 @@ pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> R
 }
 
 /// With `rivals` also a lock or a calibration that holds the lease.
-async fn look(connector: &Connector, settings: &Settings, rivals: bool) -> Result<Option<OpenRun>, ClusterError> {
+async fn find_open_run(
+    connector: &Connector,
+    settings: &Settings,
+    rivals: bool,
+) -> Result<Option<OpenRun>, ClusterError> {
     let database = &settings.journal.database;
     let mut journal = Journal::new(connector.clone(), database);
     journal.open().await?;
@@ -83,7 +87,7 @@ pub(crate) async fn refuse_open(
     settings: &Settings,
     goes_on_with: impl Fn(&OpenRun) -> bool,
 ) -> Result<(), Failure> {
-    match look(connector, settings, true).await {
+    match find_open_run(connector, settings, true).await {
         Ok(Some(open)) if open.life == Life::Alive || open.must_be_ended() && !goes_on_with(&open) => {
             Err(open.refusal())
         }

@@ -44,7 +44,7 @@ pub(crate) async fn on_any_node(connector: &Connector, policy: &Policy) -> Optio
     let look = async |session: &mut Session| {
         staying(&mut ProcessList::new(session, Vec::new(), Vec::new(), &policy.ignore_users), policy, SAMPLE).await
     };
-    let all: Vec<Client> = connector.look_at_all(look).await.into_iter().flatten().flatten().collect();
+    let all: Vec<Client> = connector.observe_all(look).await.into_iter().flatten().flatten().collect();
     (!all.is_empty()).then(|| by_user_and_host(&all))
 }
 

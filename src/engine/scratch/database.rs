@@ -58,7 +58,7 @@ pub(crate) enum Likeness {
 }
 
 /// Scratch databases in the place of real ones.
-pub(crate) struct Twin {
+pub(crate) struct ScratchDatabase {
     /// The scratch name of each database of the server, needed or not: no text may reach a real one.
     names: BTreeMap<String, String>,
     /// The databases by the numbers that end their scratch names.
@@ -71,9 +71,9 @@ pub(crate) struct Twin {
     settings: Settings,
 }
 
-impl Twin {
+impl ScratchDatabase {
     pub(crate) async fn new(session: &mut Session, settings: &Settings) -> Result<Self, ClusterError> {
-        let mut twin = Self {
+        let mut scratch = Self {
             names: BTreeMap::new(),
             numbered: Vec::new(),
             prefix: format!("{SCRATCH_PREFIX}{}_", session.thread_id()),
@@ -84,9 +84,9 @@ impl Twin {
         let sql = "SELECT schema_name FROM information_schema.schemata WHERE LOWER(schema_name) NOT IN \
                    ('information_schema', 'performance_schema')";
         for row in session.query(sql).await?.iter() {
-            twin.name(&row.get::<String>(0)?);
+            scratch.name(&row.get::<String>(0)?);
         }
-        Ok(twin)
+        Ok(scratch)
     }
 
     /// The name as the server keeps it.
@@ -144,9 +144,7 @@ impl Twin {
     pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
-                session
-                    .query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch)))
-                    .await?;
+                session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch))).await?;
             }
             session.close().await;
         }

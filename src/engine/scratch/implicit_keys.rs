@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::database::{Twin, server_only};
+use super::database::{ScratchDatabase, server_only};
 use super::session::on_trial;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::ast::KeyType;
@@ -32,20 +32,20 @@ pub(crate) async fn find(
         return Ok(Vec::new());
     }
     let mut session = on_trial(connector, node).await?;
-    let mut twin = Twin::new(&mut session, &catalog.settings).await?;
+    let mut scratch = ScratchDatabase::new(&mut session, &catalog.settings).await?;
     let mut found = Vec::new();
     let mut ask = async || {
         for (table, keys) in &tables {
             let name = TableName::new(table.database.clone().unwrap_or_default(), &table.name);
-            twin.add(&mut session, &name.database, false).await?;
-            let Some(scratch) = twin.of(&name.database) else { continue };
-            let replaced = replaced(&mut session, &TableName::new(scratch, &name.table), &name, table, keys).await?;
+            scratch.add(&mut session, &name.database, false).await?;
+            let Some(database) = scratch.of(&name.database) else { continue };
+            let replaced = replaced(&mut session, &TableName::new(database, &name.table), &name, table, keys).await?;
             found.push((name, replaced));
         }
         Ok::<(), ClusterError>(())
     };
     let asked = ask().await;
-    twin.end(session).await?;
+    scratch.end(session).await?;
     asked.map(|()| found)
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::database::{Likeness, Twin, server_only};
+use super::database::{Likeness, ScratchDatabase, server_only};
 use super::session::{evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::ast::Kind;
@@ -14,7 +14,7 @@ use crate::ddl::model::Settings;
 use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Draft, Level, Part, Played};
+use crate::plan::{Analysis, Level, ServerChoice, StatementRole};
 use crate::reason_code;
 use crate::server_error;
 use crate::sql::{Dialect, hex_text};
@@ -25,33 +25,33 @@ const NEEDS_MORE: [u16; 2] =
 
 /// What the server did with a statement.
 #[derive(Debug, Default)]
-pub(crate) struct PlayResult {
+pub(crate) struct RehearsalResult {
     /// Why it refuses it, in its own words.
     pub(crate) refused: Option<Reason>,
     /// How it ran it; `None` where there is only one way.
-    pub(crate) way: Option<Played>,
+    pub(crate) way: Option<ServerChoice>,
     /// What SHOW CREATE TABLE prints of its tables afterwards.
     pub(crate) leaves: Vec<(TableName, String)>,
 }
 
 /// By the number of the statement. One that is not here was not played.
-pub(crate) type PlayResults = BTreeMap<usize, PlayResult>;
+pub(crate) type RehearsalResults = BTreeMap<usize, RehearsalResult>;
 
 /// Plays the statements on a node.
 ///
 /// # Errors
 /// When the account may not do that, or the node does not answer. Nothing but scratch databases was touched; what could not
 /// be dropped is dropped by the next [`super::database::clean`].
-pub(crate) async fn play(
+pub(crate) async fn run_on_copies(
     connector: &Connector,
     node: &Node,
-    drafts: &[Draft],
+    analyses: &[Analysis],
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
-) -> Result<PlayResults, ClusterError> {
+) -> Result<RehearsalResults, ClusterError> {
     let mut session = on_trial(connector, node).await?;
-    let mut player = Player {
-        twin: Twin::new(&mut session, settings).await?,
+    let mut rehearsal = Rehearsal {
+        scratch: ScratchDatabase::new(&mut session, settings).await?,
         dialect: settings.dialect,
         mode: None,
         unsure: BTreeSet::new(),
@@ -59,15 +59,15 @@ pub(crate) async fn play(
         unlike: BTreeSet::new(),
         routines: BTreeSet::new(),
         lost: false,
-        shown: PlayResults::new(),
+        shown: RehearsalResults::new(),
     };
-    let played = player.all(&mut session, drafts, tables).await;
-    player.twin.end(session).await?;
-    played.map(|()| player.shown)
+    let played = rehearsal.all(&mut session, analyses, tables).await;
+    rehearsal.scratch.end(session).await?;
+    played.map(|()| rehearsal.shown)
 }
 
-struct Player {
-    twin: Twin,
+struct Rehearsal {
+    scratch: ScratchDatabase,
     /// How the current statement was read.
     dialect: Dialect,
     /// How the server reads in this session, as far as that was asked.
@@ -82,48 +82,48 @@ struct Player {
     routines: BTreeSet<String>,
     /// Something was not played that any table may depend on.
     lost: bool,
-    shown: PlayResults,
+    shown: RehearsalResults,
 }
 
-impl Player {
+impl Rehearsal {
     async fn all(
         &mut self,
         session: &mut Session,
-        drafts: &[Draft],
+        analyses: &[Analysis],
         tables: &BTreeMap<TableName, TableFacts>,
     ) -> Result<(), ClusterError> {
-        self.copy(session, drafts, tables).await?;
+        self.copy(session, analyses, tables).await?;
         let mut database = None;
-        for draft in drafts {
-            if draft.source.database != database {
-                database.clone_from(&draft.source.database);
-                if let Some(scratch) = database.as_ref().and_then(|name| self.twin.of(name)) {
+        for analysis in analyses {
+            if analysis.source.database != database {
+                database.clone_from(&analysis.source.database);
+                if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.of(name)) {
                     server_only(session.query(&format!("USE {}", quote_name(scratch))).await)?;
                 }
             }
-            if draft.part != Part::Session && !self.follow_dialect(session, draft).await? {
+            if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
                 // The plan refuses it.
                 self.lost = true;
                 continue;
             }
-            match draft.part {
-                Part::Session => self.set(session, draft).await?,
-                Part::Change if self.unlike.contains(&draft.index) => {}
-                Part::Change if is_played(draft.effect.kind, &draft.source.sql, draft.dialect) => {
-                    self.statement(session, draft).await?
+            match analysis.role {
+                StatementRole::Session => self.set(session, analysis).await?,
+                StatementRole::Change if self.unlike.contains(&analysis.index) => {}
+                StatementRole::Change if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) => {
+                    self.statement(session, analysis).await?
                 }
-                Part::Change if changes_no_table(draft.effect.kind) => {
-                    self.routines.extend(draft.effect.object.as_ref().map(|name| name.to_lowercase()));
+                StatementRole::Change if changes_no_table(analysis.effect.kind) => {
+                    self.routines.extend(analysis.effect.object.as_ref().map(|name| name.to_lowercase()));
                 }
-                Part::Change => {
-                    self.read(session, draft).await?;
+                StatementRole::Change => {
+                    self.read(session, analysis).await?;
                     self.lost = true;
                 }
-                Part::Rows => self.rows(session, draft).await?,
-                Part::LeftOut(_) => {}
+                StatementRole::Rows => self.rows(session, analysis).await?,
+                StatementRole::LeftOut(_) => {}
                 // The plan refuses it, and goes on as if it had run.
-                Part::Foreign(_) => {
-                    let names: Vec<TableName> = draft.effect.tables.iter().map(|name| self.fold(name)).collect();
+                StatementRole::Unsupported(_) => {
+                    let names: Vec<TableName> = analysis.effect.tables.iter().map(|name| self.fold(name)).collect();
                     self.unsure.extend(names);
                 }
             }
@@ -135,10 +135,10 @@ impl Player {
     async fn copy(
         &mut self,
         session: &mut Session,
-        drafts: &[Draft],
+        analyses: &[Analysis],
         facts: &BTreeMap<TableName, TableFacts>,
     ) -> Result<(), ClusterError> {
-        let mut wanted: BTreeSet<TableName> = drafts.iter().flat_map(mentioned).collect();
+        let mut wanted: BTreeSet<TableName> = analyses.iter().flat_map(mentioned).collect();
         let tied = |name: &TableName| {
             let facts = facts.get(name);
             facts
@@ -150,55 +150,57 @@ impl Player {
         let more: Vec<TableName> = wanted.iter().flat_map(tied).collect();
         wanted.extend(more);
         let mut databases: BTreeSet<String> = wanted.iter().map(|table| table.database.clone()).collect();
-        for draft in drafts {
-            databases.extend(draft.source.database.clone());
-            databases.extend(self.twin.named(&draft.source.sql, draft.dialect).0);
+        for analysis in analyses {
+            databases.extend(analysis.source.database.clone());
+            databases.extend(self.scratch.named(&analysis.source.sql, analysis.dialect).0);
         }
-        let makes = drafts.iter().any(|draft| draft.effect.kind == Kind::CreateDatabase);
+        let makes = analyses.iter().any(|analysis| analysis.effect.kind == Kind::CreateDatabase);
         for database in &databases {
-            self.twin.add(session, database, makes).await?;
+            self.scratch.add(session, database, makes).await?;
         }
         for name in wanted {
             let name = self.fold(&name);
             let known = facts.get(&name);
-            match self.twin.copy_one(session, &name).await? {
+            match self.scratch.copy_one(session, &name).await? {
                 Likeness::Same => {}
                 Likeness::Reworded => drop(self.reworded.insert(name.clone())),
                 Likeness::None => drop(self.unsure.insert(name.clone())),
             }
             if let Some(keys) = known.map(|facts| &facts.implicit_keys).filter(|keys| !keys.is_empty())
-                && !self.twin.make_implicit(session, &name, keys).await?
+                && !self.scratch.make_implicit(session, &name, keys).await?
             {
                 self.unsure.insert(name.clone());
             }
             for trigger in known.into_iter().flat_map(|facts| &facts.triggers) {
-                self.twin.copy_trigger(session, &name.database, trigger).await?;
+                self.scratch.copy_trigger(session, &name.database, trigger).await?;
             }
         }
         // DROP TRIGGER does not name the table. It comes with the trigger.
-        for draft in drafts.iter().filter(|draft| draft.effect.kind == Kind::DropTrigger) {
-            let tree = parse(&draft.source.sql, draft.dialect);
+        for analysis in analyses.iter().filter(|analysis| analysis.effect.kind == Kind::DropTrigger) {
+            let tree = parse(&analysis.source.sql, analysis.dialect);
             let Some(name) = tree.objects.first() else { continue };
-            let database = name.database_or(draft.source.database.as_deref()).unwrap_or_default();
-            if !self.twin.copy_with_table(session, database, &name.name.value).await? {
-                self.unlike.insert(draft.index);
+            let database = name.database_or(analysis.source.database.as_deref()).unwrap_or_default();
+            if !self.scratch.copy_with_table(session, database, &name.name.value).await? {
+                self.unlike.insert(analysis.index);
             }
         }
         Ok(())
     }
 
     fn fold(&self, name: &TableName) -> TableName {
-        TableName::new(self.twin.fold(&name.database), self.twin.fold(&name.table))
+        TableName::new(self.scratch.fold(&name.database), self.scratch.fold(&name.table))
     }
 
-    fn is_unsure(&self, draft: &Draft) -> bool {
-        self.lost || mentioned(draft).any(|name| self.unsure.contains(&self.fold(&name)))
+    fn is_unsure(&self, analysis: &Analysis) -> bool {
+        self.lost || mentioned(analysis).any(|name| self.unsure.contains(&self.fold(&name)))
     }
 
     /// Follows what shapes the session. It decides how the texts after it are read.
-    async fn set(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
-        if has_safe_engines(&draft.source.sql, draft.dialect) {
-            server_only(evaluate(session, &draft.source.sql, draft.dialect, draft.source.database.as_deref()).await)?;
+    async fn set(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+        if has_safe_engines(&analysis.source.sql, analysis.dialect) {
+            server_only(
+                evaluate(session, &analysis.source.sql, analysis.dialect, analysis.source.database.as_deref()).await,
+            )?;
             still_on_trial(session).await?;
         }
         self.mode = None;
@@ -206,52 +208,59 @@ impl Player {
     }
 
     /// Whether the server reads the statement as it was read here.
-    async fn follow_dialect(&mut self, session: &mut Session, draft: &Draft) -> Result<bool, ClusterError> {
-        if self.mode != Some(draft.dialect) && reads_alike(session, draft.dialect).await? {
-            self.mode = Some(draft.dialect);
-            self.dialect = draft.dialect;
+    async fn follow_dialect(&mut self, session: &mut Session, analysis: &Analysis) -> Result<bool, ClusterError> {
+        if self.mode != Some(analysis.dialect) && reads_alike(session, analysis.dialect).await? {
+            self.mode = Some(analysis.dialect);
+            self.dialect = analysis.dialect;
         }
-        Ok(self.mode == Some(draft.dialect))
+        Ok(self.mode == Some(analysis.dialect))
     }
 
     /// Has the server read the text of a statement that is not run, because it works on files of the real table.
-    async fn read(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
+    async fn read(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         // A connection has a password, and the server logs what it reads.
-        if !matches!(draft.effect.kind, Kind::AlterTable | Kind::CreateTable)
-            || names(&draft.source.sql, &["CONNECTION"])
+        if !matches!(analysis.effect.kind, Kind::AlterTable | Kind::CreateTable)
+            || names(&analysis.source.sql, &["CONNECTION"])
         {
             return Ok(());
         }
-        match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&draft.source.sql))).await {
-            Err(error) if error.code() == Some(server_error::PARSE_ERROR) => self.refused(session, draft, error).await,
+        match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&analysis.source.sql))).await {
+            Err(error) if error.code() == Some(server_error::PARSE_ERROR) => {
+                self.refused(session, analysis, error).await
+            }
             answer => server_only(answer),
         }
     }
 
-    async fn statement(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
-        let sql = self.twin.renamed(&draft.source.sql, self.dialect);
-        match self.cheapest(session, draft, &sql).await {
+    async fn statement(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+        let sql = self.scratch.renamed(&analysis.source.sql, self.dialect);
+        match self.cheapest(session, analysis, &sql).await {
             Ok(way) => {
-                let leaves = self.left(session, draft).await?;
-                self.shown.insert(draft.index, PlayResult { refused: None, way, leaves });
+                let leaves = self.left(session, analysis).await?;
+                self.shown.insert(analysis.index, RehearsalResult { refused: None, way, leaves });
                 Ok(())
             }
-            Err(error) => self.refused(session, draft, error).await,
+            Err(error) => self.refused(session, analysis, error).await,
         }
     }
 
     /// Runs a statement in the cheapest way that the server takes. `None` where there is only one.
-    async fn cheapest(&self, session: &mut Session, draft: &Draft, sql: &str) -> Result<Option<Played>, ClusterError> {
-        let Some(rules) = draft.judgement.algorithm else {
-            return self.twin.run(session, sql, false).await.map(|()| None);
+    async fn cheapest(
+        &self,
+        session: &mut Session,
+        analysis: &Analysis,
+        sql: &str,
+    ) -> Result<Option<ServerChoice>, ClusterError> {
+        let Some(rules) = analysis.judgement.algorithm else {
+            return self.scratch.run(session, sql, false).await.map(|()| None);
         };
         // A copy asks for the next row until there is none, so that even the copy of an empty table shows.
         let before = rows_read(session).await?;
-        let mut way = Played { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
+        let mut way = ServerChoice { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
         while let Some(lock) = way.lock
             && let Some(text) = in_this_way(sql, self.dialect, way.algorithm, lock)
         {
-            match self.twin.run(session, &text, false).await {
+            match self.scratch.run(session, &text, false).await {
                 Ok(()) => {
                     // ALGORITHM=INSTANT is taken for some copies too.
                     if rows_read(session).await? > before {
@@ -269,23 +278,23 @@ impl Player {
             }
         }
         let before = rows_read(session).await?;
-        self.twin.run(session, sql, false).await?;
+        self.scratch.run(session, sql, false).await?;
         let copied =
-            rules < Algorithm::Copy && draft.judgement.moves != Moves::Reads && rows_read(session).await? > before;
-        Ok(copied.then_some(Played { algorithm: Algorithm::Copy, lock: draft.judgement.lock }))
+            rules < Algorithm::Copy && analysis.judgement.moves != Moves::Reads && rows_read(session).await? > before;
+        Ok(copied.then_some(ServerChoice { algorithm: Algorithm::Copy, lock: analysis.judgement.lock }))
     }
 
     /// How the tables of a statement are defined after it.
-    async fn left(&self, session: &mut Session, draft: &Draft) -> Result<Vec<(TableName, String)>, ClusterError> {
+    async fn left(&self, session: &mut Session, analysis: &Analysis) -> Result<Vec<(TableName, String)>, ClusterError> {
         use Kind as K;
         let mut left = Vec::new();
-        if !matches!(draft.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex)
-            || self.is_unsure(draft)
+        if !matches!(analysis.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex)
+            || self.is_unsure(analysis)
         {
             return Ok(left);
         }
-        for name in draft.effect.tables.iter().filter(|name| !self.reworded.contains(&self.fold(name))) {
-            match self.twin.shown(session, name).await {
+        for name in analysis.effect.tables.iter().filter(|name| !self.reworded.contains(&self.fold(name))) {
+            match self.scratch.shown(session, name).await {
                 Ok(create) => left.push((name.clone(), create)),
                 // It has another name now.
                 Err(ClusterError::Server { .. }) => {}
@@ -296,25 +305,30 @@ impl Player {
     }
 
     /// Has the server look up what a row change names. Nothing is run.
-    async fn rows(&mut self, session: &mut Session, draft: &Draft) -> Result<(), ClusterError> {
+    async fn rows(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         /// A table, a column, or as many values as columns.
         const NAMES: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
         /// Longer ones have few tables and many values.
         const LONGEST: usize = 100_000;
-        if draft.effect.kind != Kind::Dml || self.is_unsure(draft) || draft.source.sql.len() > LONGEST {
+        if analysis.effect.kind != Kind::Dml || self.is_unsure(analysis) || analysis.source.sql.len() > LONGEST {
             return Ok(());
         }
-        let sql = format!("EXPLAIN {}", self.twin.renamed(&draft.source.sql, self.dialect));
-        match self.twin.run(session, &sql, false).await {
+        let sql = format!("EXPLAIN {}", self.scratch.renamed(&analysis.source.sql, self.dialect));
+        match self.scratch.run(session, &sql, false).await {
             Err(error) if error.code().is_some_and(|code| NAMES.contains(&code)) => {
-                self.refused(session, draft, error).await
+                self.refused(session, analysis, error).await
             }
             answer => server_only(answer),
         }
     }
 
     /// Keeps the server's refusal where it is one of the statement, and not of the scratch databases.
-    async fn refused(&mut self, session: &mut Session, draft: &Draft, error: ClusterError) -> Result<(), ClusterError> {
+    async fn refused(
+        &mut self,
+        session: &mut Session,
+        analysis: &Analysis,
+        error: ClusterError,
+    ) -> Result<(), ClusterError> {
         /// Full disks, locks, privileges, limits and settings of the node; the tables of a MERGE table, which are not copied; what an
         /// old server does not run as a prepared text.
         const OF_THE_NODE: [u16; 20] = [
@@ -327,21 +341,21 @@ impl Player {
             4092,
         ];
         let ClusterError::Server { code, message, .. } = error else { return Err(error) };
-        let of_the_twin = match code {
+        let of_the_copies = match code {
             server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
             // `name.` may have been a table or an alias, and now it is a scratch database.
-            _ if !self.twin.named(&draft.source.sql, self.dialect).1.is_empty() => true,
-            code => NAMES.contains(&code) && self.is_unsure(draft),
+            _ if !self.scratch.named(&analysis.source.sql, self.dialect).1.is_empty() => true,
+            code => NAMES.contains(&code) && self.is_unsure(analysis),
         };
-        if !of_the_twin && !OF_THE_NODE.contains(&code) {
-            let message = self.twin.real(&message);
+        if !of_the_copies && !OF_THE_NODE.contains(&code) {
+            let message = self.scratch.real(&message);
             let text = sentence(format!("The server refuses this statement with error {code}: {message}"));
             let reason = Reason::new(reason_code::REFUSED_BY_SERVER, text);
-            self.shown.insert(draft.index, PlayResult { refused: Some(reason), ..PlayResult::default() });
+            self.shown.insert(analysis.index, RehearsalResult { refused: Some(reason), ..RehearsalResult::default() });
         }
         // What the statements after it find in its tables is not what the migration would leave.
         let names: Vec<TableName> =
-            draft.effect.tables.iter().chain(&draft.mentions).map(|name| self.fold(name)).collect();
+            analysis.effect.tables.iter().chain(&analysis.mentions).map(|name| self.fold(name)).collect();
         self.lost |= names.is_empty();
         self.unsure.extend(names);
         Ok(())
@@ -352,7 +366,7 @@ impl Player {
         // `FUNCTION scratch.f does not exist`
         let named = message.split(' ').nth(1).and_then(|name| name.split_once('.'));
         let Some((scratch, name)) = named else { return Ok(true) };
-        let database = self.twin.real(scratch);
+        let database = self.scratch.real(scratch);
         if database == scratch {
             return Ok(false);
         }
@@ -365,25 +379,25 @@ impl Player {
 }
 
 /// The cheapest way that the server's refusal names: `.. Try ALGORITHM=COPY`, `.. Try LOCK=SHARED`.
-fn next(way: Played, message: &str) -> Option<Played> {
+fn next(way: ServerChoice, message: &str) -> Option<ServerChoice> {
     let (_, tried) = message.rsplit_once("Try ")?;
     let algorithms = [Algorithm::Nocopy, Algorithm::Inplace, Algorithm::Copy];
     let named = |word: &str, value: &str| tried.starts_with(&format!("{word}={value}"));
     let algorithm = algorithms.into_iter().find(|one| named("ALGORITHM", one.keyword()));
     let lock = [Lock::Shared, Lock::Exclusive].into_iter().find(|one| named("LOCK", one.keyword()));
-    let next = Played { algorithm: algorithm.unwrap_or(way.algorithm), lock: lock.or(way.lock) };
+    let next = ServerChoice { algorithm: algorithm.unwrap_or(way.algorithm), lock: lock.or(way.lock) };
     // Each step asks for more, so there is an end.
     (next > way).then_some(next)
 }
 
 /// Every table that a statement names, parents of foreign keys included: a privilege is needed on each.
-fn mentioned(draft: &Draft) -> impl Iterator<Item = TableName> {
-    let rights = draft.effect.needs.iter().flat_map(|need| &need.any);
+fn mentioned(analysis: &Analysis) -> impl Iterator<Item = TableName> {
+    let rights = analysis.effect.needs.iter().flat_map(|need| &need.any);
     let named = rights.filter_map(|right| match &right.on {
         Level::Table(table) => Some(table.clone()),
         _ => None,
     });
-    named.chain(draft.effect.tables.iter().chain(&draft.mentions).cloned())
+    named.chain(analysis.effect.tables.iter().chain(&analysis.mentions).cloned())
 }
 
 /// Whether tables are the same after a statement that is not played.
@@ -411,7 +425,7 @@ fn changes_no_table(kind: Kind) -> bool {
 
 /// Whether a statement works in scratch databases only, and nothing that it makes runs by itself. Accounts, plugins and files
 /// belong to the whole server.
-pub(crate) fn is_played(kind: Kind, sql: &str, dialect: Dialect) -> bool {
+pub(crate) fn is_rehearsed(kind: Kind, sql: &str, dialect: Dialect) -> bool {
     use Kind as K;
     let scratch = matches!(
         kind,
@@ -453,7 +467,7 @@ mod tests {
 
     #[test]
     fn the_server_names_the_next_way() {
-        let first = Played { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
+        let first = ServerChoice { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
         for (message, algorithm, lock) in [
             (
                 "ALGORITHM=INSTANT is not supported. Reason: ADD INDEX. Try ALGORITHM=NOCOPY",
@@ -466,9 +480,9 @@ mod tests {
                 Lock::Shared,
             ),
         ] {
-            assert_eq!(next(first, message), Some(Played { algorithm, lock: Some(lock) }));
+            assert_eq!(next(first, message), Some(ServerChoice { algorithm, lock: Some(lock) }));
         }
-        let copy = Played { algorithm: Algorithm::Copy, lock: Some(Lock::Shared) };
+        let copy = ServerChoice { algorithm: Algorithm::Copy, lock: Some(Lock::Shared) };
         assert_eq!(next(copy, "ALGORITHM=COPY is not supported. Try ALGORITHM=INPLACE"), None);
         assert_eq!(next(first, "That is not supported"), None);
     }

@@ -126,13 +126,13 @@ impl Hosts {
                 Some(path) => format!("tail -c {LOG_BYTES} -- {}", quote(path)),
                 None => return Err("the server never said where its log is, and [upgrade] has no `log`".to_owned()),
             };
-            self.look(node, command).await
+            self.query_host(node, command).await
         };
         if finished.succeeded() { Ok(finished.stdout()) } else { Err(finished.why()) }
     }
 
     /// Runs a command of ours that only looks.
-    pub(super) async fn look(&self, node: &str, command: String) -> Finished {
+    pub(super) async fn query_host(&self, node: &str, command: String) -> Finished {
         self.shell.run(&Template::literal(command), self.values(node), LOOK, |_| {}).await
     }
 

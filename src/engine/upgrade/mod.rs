@@ -179,7 +179,7 @@ impl<'a> Upgrader<'a> {
         sink: &mut dyn Listener,
         agree: impl FnOnce(&str, &str) -> Result<(), Failure>,
     ) -> Result<String, Failure> {
-        if let Some(found) = JournalWriter::look(&self.connector, self.settings, RunKind::Upgrade).await? {
+        if let Some(found) = JournalWriter::find_run(&self.connector, self.settings, RunKind::Upgrade).await? {
             agree(&format!("Run {}: {}.", found.run.id, found.run.title), &self.connector.cluster_name().await)?;
         }
         let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;

@@ -20,7 +20,7 @@ pub(super) async fn configured(connector: &Connector) -> BTreeMap<String, BTreeS
     const CONFIGURED: &str = "SELECT VARIABLE_NAME FROM information_schema.SYSTEM_VARIABLES WHERE GLOBAL_VALUE_ORIGIN \
                               IN ('CONFIG', 'COMMAND-LINE')";
     let asked = connector
-        .look_at_all(async |session| {
+        .observe_all(async |session| {
             let rows = session.query(CONFIGURED).await?;
             rows.iter().map(|row| Ok(row.get::<String>(0)?.to_lowercase())).collect()
         })
@@ -44,7 +44,7 @@ pub(super) async fn everything(connector: &Connector, node: &Node) -> Result<Eve
             status: pairs(&session.query("SHOW GLOBAL STATUS").await?)?,
         })
     };
-    connector.look(node, read).await
+    connector.observe(node, read).await
 }
 
 fn pairs(rows: &Rows) -> Result<BTreeMap<String, String>, ClusterError> {

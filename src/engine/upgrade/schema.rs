@@ -60,7 +60,7 @@ pub(super) type Fingerprints = BTreeMap<String, String>;
 /// # Errors
 /// Names the node that could not be read. A table of `mysql` that this user may not read is left out.
 pub(super) async fn read(connector: &Connector) -> Result<Vec<(String, Fingerprints)>, String> {
-    let all = connector.look_at_all(read_session).await;
+    let all = connector.observe_all(read_session).await;
     let named = connector.nodes().iter().zip(all).map(|(node, read)| match read {
         Ok(read) => Ok((node.name.clone(), read)),
         Err(error) => Err(format!("The schema of {} could not be read: {error}", node.name)),

@@ -26,7 +26,7 @@ impl Runner<'_> {
         }
         let own = node.facts.as_ref().ok().map(OwnSettings::of).or_else(|| self.before(name))?;
         let path = own.file("pid_file").filter(|file| !file.is_empty())?;
-        let read = self.hosts.look(name, format!("cat -- {}", quote(&path))).await;
+        let read = self.hosts.query_host(name, format!("cat -- {}", quote(&path))).await;
         if read.succeeded() { read.stdout().trim().parse().ok() } else { None }
     }
 
@@ -45,7 +45,7 @@ impl Runner<'_> {
         let look = format!(
             "[ -r /proc/1/stat ] || exit 1; if [ -e /proc/{number}/stat ]; then cat /proc/{number}/stat; else echo gone; fi"
         );
-        let seen = self.hosts.look(name, look).await;
+        let seen = self.hosts.query_host(name, look).await;
         if seen.succeeded() { Process::of_stat(&seen.stdout()) } else { Process::Unseen }
     }
 

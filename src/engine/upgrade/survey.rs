@@ -153,7 +153,7 @@ struct HostFacts {
 async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation]) -> HostFacts {
     let looks = nodes.iter().map(|node| async {
         let data = node.facts.as_ref().ok().and_then(|facts| facts.global("datadir")).unwrap_or("/var/lib/mysql");
-        let disk = hosts.look(&node.node, format!("echo {HOST}$(uname -n); df -Pk -- {}", quote(data))).await;
+        let disk = hosts.query_host(&node.node, format!("echo {HOST}$(uname -n); df -Pk -- {}", quote(data))).await;
         let offered = if hosts.has(Command::Offered) && !matches!(disk.outcome, Outcome::NotReached(_)) {
             Some(hosts.run(&node.node, Command::Offered, |_| {}).await)
         } else {

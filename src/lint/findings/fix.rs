@@ -1,6 +1,6 @@
 //! The rewrites that are certain.
 
-use crate::lint::{Context, Edit, Finding, History, Settings, look};
+use crate::lint::{Context, Edit, Finding, History, Settings, lint_text};
 use crate::migration::Migration;
 use crate::sql::spliced;
 
@@ -33,7 +33,7 @@ pub(crate) fn fix_in(
     let mut fixed = Fixed { text: text.to_owned(), edits: 0 };
     for _ in 0..ROUNDS {
         let mut now = history.clone();
-        let findings = look(path, &fixed.text, context, settings, &mut |follow| follow(&mut now));
+        let findings = lint_text(path, &fixed.text, context, settings, &mut |follow| follow(&mut now));
         let edits = disjoint(&findings);
         if edits.is_empty() {
             return (fixed.edits > 0).then_some(fixed);

@@ -15,7 +15,7 @@ use crate::migration::{is_versioned, names_its_version, stands_alone, version_of
 /// do.
 pub fn drop_needless(files: &mut [LintedFile]) {
     replaced_on_the_way(files);
-    fold_ways_back(files);
+    fold_down_migrations(files);
 }
 
 /// Writes into each finding which other files have the same. Comes after [`fold_repeated`] and [`fold_causes`].
@@ -75,7 +75,7 @@ pub fn fold_causes(files: &mut [LintedFile]) {
 
 /// A way back that does to a table what its way up does needs no finding of its own, unless that says what to ask or to write, or
 /// that writes wait for longer, or for another reason.
-fn fold_ways_back(files: &mut [LintedFile]) {
+fn fold_down_migrations(files: &mut [LintedFile]) {
     if !files.iter().flat_map(|file| &file.findings).any(|finding| finding.back) {
         return;
     }

@@ -17,7 +17,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let later = Added::by(file);
     for (at, unit) in file.units.iter().enumerate() {
         for (place, mut loss) in file.losses(unit) {
-            later.look(file, at, &mut loss);
+            later.find_re_added(file, at, &mut loss);
             let (Lost::Column { column, then }, Some(table)) = (&loss.lost, unit.ast.objects.first()) else { continue };
             // This file added it, so nothing depends on it.
             if file.column_before(unit, NameChange::MakesColumn, table, column) {
@@ -86,7 +86,7 @@ impl Added {
     }
 
     /// Whether the next statement that adds a column of that name adds it to the same table, on the same way.
-    fn look(&self, file: &ParsedFile<'_>, at: usize, loss: &mut Loss) {
+    fn find_re_added(&self, file: &ParsedFile<'_>, at: usize, loss: &mut Loss) {
         let Lost::Column { column, .. } = &loss.lost else { return };
         let Some(places) = self.0.get(&column.to_lowercase()) else { return };
         let next = places.get(places.partition_point(|place| *place <= at)).map(|place| &file.units[*place]);

@@ -41,7 +41,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 known.extend(places.iter().map(|place| (table(place), columns.clone())));
             }
             let mut finder = Finder::new(&wanted, &known, unit.dialect, places.last().copied().unwrap_or_default());
-            queries.iter().for_each(|(seen, source)| finder.look(seen, source));
+            queries.iter().for_each(|(seen, source)| finder.match_query(seen, source));
             let found: Vec<_> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
             let Some(first) = found.first() else { continue };
             let time = first.last.and_then(|last| jiff::Timestamp::from_second(last).ok());

@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::ddl::model::Table;
-use crate::ddl::{Alike, Judgement, Loss, Preparation, Reason, Refusal, Rolling, SplitPart, WayBack, ZoneUse};
+use crate::ddl::{
+    DeterministicRewrite, Judgement, Loss, Preparation, Reason, Refusal, Rollback, Rolling, SplitPart, ZoneUse,
+};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
-    ColumnChange, DataCheck, Dependent, Idempotence, Job, Keeps, LateCheck, Part, RowWork, Rows, RowsMet,
-    ScratchResult, StatementEffect, StatementSource, TableCopy, WantedWatch,
+    DataCheck, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet, ScratchResult, ShadowColumn,
+    StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
 };
 use crate::sql::Dialect;
 
 /// One statement, read and judged.
 #[derive(Clone, Debug)]
-pub struct Draft {
+pub struct Analysis {
     /// 1-based.
     pub index: usize,
     /// Where it stands, and the session that it runs in.
@@ -30,7 +32,7 @@ pub struct Draft {
     /// The columns of its table that it adds, drops or renames, by their names before and afterwards.
     pub columns: Vec<String>,
     /// What it is to a plan.
-    pub part: Part,
+    pub role: StatementRole,
     /// What is known of the rows that it writes.
     pub backfill: RowChangeFacts,
     /// What becomes of the limits that it sets, for itself or for those after it.
@@ -46,7 +48,7 @@ pub struct Draft {
     /// What it gives a server to do.
     pub job: Job,
     /// How to undo it.
-    pub way_back: Option<WayBack>,
+    pub rollback: Option<Rollback>,
     /// It only says DISABLE KEYS or ENABLE KEYS.
     pub switches_keys: bool,
     /// Why the server would refuse it.
@@ -119,7 +121,7 @@ pub struct MethodFacts {
     /// What of it depends on the time zone.
     pub zone_use: Option<ZoneUse>,
     /// What gives all nodes the same rows, where this statement would not.
-    pub alike: Option<Alike>,
+    pub deterministic: Option<DeterministicRewrite>,
     /// The same in several statements that are cheaper, and what each gives a server to do.
     pub split: Vec<(SplitPart, Job)>,
     /// What a roll of it rests on.
@@ -127,7 +129,7 @@ pub struct MethodFacts {
     /// What would let triggers keep more of these conditions.
     pub preparation: Option<Preparation>,
     /// How new columns would do it, where they can.
-    pub new_column: Option<ColumnChange>,
+    pub shadow_column: Option<ShadowColumn>,
     /// Why they cannot, as a part of a sentence.
     pub no_shadow: Option<String>,
     /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
@@ -148,18 +150,18 @@ pub struct PartOf {
 }
 
 /// Statements that are to run in several, by their numbers in the texts: the texts of the parts.
-pub type Apart = BTreeMap<usize, Vec<String>>;
+pub type Replacements = BTreeMap<usize, Vec<String>>;
 
 /// What texts ask for.
 #[derive(Clone, Debug, Default)]
-pub struct Drafts {
+pub struct Analyses {
     /// The statements, in order.
-    pub statements: Vec<Draft>,
+    pub statements: Vec<Analysis>,
     /// How many belong to the other way, and are left out.
     pub left_out: usize,
 }
 
-impl Draft {
+impl Analysis {
     /// Whether its table has triggers when it runs. `today` is what the nodes say of the tables, perhaps under other names.
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());
@@ -173,7 +175,7 @@ impl Draft {
 
     /// Whether it is a schema change that the server would take.
     pub(crate) fn is_valid_change(&self) -> bool {
-        self.part == Part::Change && self.fits()
+        self.role == StatementRole::Change && self.fits()
     }
 
     /// The codes of the reasons for which the server would not take it.

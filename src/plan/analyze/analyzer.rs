@@ -1,4 +1,4 @@
-//! A statement becomes a draft: it is read, and judged on the schema that the ones before it leave.
+//! A statement becomes an analysis: it is read, and judged on the schema that the ones before it leave.
 
 use std::collections::BTreeSet;
 
@@ -16,20 +16,21 @@ use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, St
 use crate::ddl::model::{Applied, Catalog, Lookup};
 use crate::ddl::{
     Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
-    rolling, split, way_back, without_effect,
+    rollback, rolling, split, without_effect,
 };
 use crate::dml::{Change, Routine, SessionUse, Verb, change};
 use crate::plan::backfill::{self, RowHistory, Transactions};
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
-    ColumnChange, DataCheck, DataConcerned, Draft, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, Part,
-    PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementSource,
-    TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, part, table_copy,
+    Analysis, DataCheck, DataConcerned, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, PartOf,
+    RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect, StatementRole,
+    StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, role,
+    table_copy,
 };
 use crate::sql::{Dialect, Position};
 
-impl Draft {
+impl Analysis {
     /// What a row change concerns.
     fn take_rows(&mut self, change: &Change, database: Option<&str>) {
         self.effect.tables = backfill::tables(&change.named, database);
@@ -75,10 +76,10 @@ struct Judged {
 }
 
 /// What the statements so far leave for those after them.
-pub(crate) struct Reader<'c> {
+pub(crate) struct StatementAnalyzer<'c> {
     /// Where the statement that is being read comes from.
     part_of: PartOf,
-    drafts: Vec<Draft>,
+    analyses: Vec<Analysis>,
     session: SessionState,
     profile: ServerProfile,
     /// As the servers have it, whatever the session sets.
@@ -94,11 +95,11 @@ pub(crate) struct Reader<'c> {
     catalog: &'c mut Catalog,
 }
 
-impl<'c> Reader<'c> {
+impl<'c> StatementAnalyzer<'c> {
     pub(crate) fn new(catalog: &'c mut Catalog, profile: &ServerProfile) -> Self {
         Self {
             part_of: PartOf { written: 0, number: 1, of: 1 },
-            drafts: Vec::new(),
+            analyses: Vec::new(),
             session: SessionState::default(),
             profile: profile.clone(),
             global: profile.clone(),
@@ -113,14 +114,14 @@ impl<'c> Reader<'c> {
         }
     }
 
-    /// The drafts.
-    pub(crate) fn end(mut self) -> Vec<Draft> {
+    /// The analyses.
+    pub(crate) fn end(mut self) -> Vec<Analysis> {
         if let Some((index, reason)) = self.transactions.never_committed() {
-            self.drafts[index - 1].part = Part::Foreign(reason);
+            self.analyses[index - 1].role = StatementRole::Unsupported(reason);
         }
-        backfill::units(&mut self.drafts);
-        backfill::locked(&mut self.drafts, self.history.today());
-        self.drafts
+        backfill::units(&mut self.analyses);
+        backfill::locked(&mut self.analyses, self.history.today());
+        self.analyses
     }
 
     /// Reads a statement.
@@ -132,37 +133,37 @@ impl<'c> Reader<'c> {
         let written = Written { file, position, text, dialect, tree: &tree, database };
         self.part_of = part_of;
         let routine = routine.or(self.procedures.follow(&tree, text, dialect, database));
-        let part = known.unwrap_or_else(|| if routine.is_some() { Part::Rows } else { self.part(written) });
-        self.transactions.follow(&tree, text, dialect, &part, self.drafts.len() + 1);
-        let judged = self.apply(written, &part);
-        let mut draft = self.draft(written, part, judged);
+        let role = known.unwrap_or_else(|| if routine.is_some() { StatementRole::Rows } else { self.role(written) });
+        self.transactions.follow(&tree, text, dialect, &role, self.analyses.len() + 1);
+        let judged = self.apply(written, &role);
+        let mut analysis = self.analyze(written, role, judged);
         // A query may fail, and end the migration.
         let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
-        match draft.part {
-            Part::Rows => self.follow_rows(&mut draft, routine),
-            Part::Session => steps.push(self.step(&tree, text, dialect, database)),
-            Part::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
+        match analysis.role {
+            StatementRole::Rows => self.follow_rows(&mut analysis, routine),
+            StatementRole::Session => steps.push(self.step(&tree, text, dialect, database)),
+            StatementRole::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
             _ => {}
         }
-        draft.new_trigger = self.triggers.follow(draft.effect.kind, &draft.effect.names);
-        (draft.source.written, draft.source.steps) = (users.map(ToOwned::to_owned), steps);
-        self.drafts.push(draft);
+        analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
+        (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
+        self.analyses.push(analysis);
     }
 
     /// What a statement is to the plan, in the session that it meets.
-    fn part(&self, written: Written<'_>) -> Part {
+    fn role(&self, written: Written<'_>) -> StatementRole {
         let Written { text, dialect, tree, .. } = written;
-        let part = part(tree, text, dialect);
-        let objection = match part {
-            Part::Session => self.session.against_setting(tree, text, dialect),
-            Part::Change => self.session.against_change(text, dialect),
+        let role = role(tree, text, dialect);
+        let objection = match role {
+            StatementRole::Session => self.session.against_setting(tree, text, dialect),
+            StatementRole::Change => self.session.against_change(text, dialect),
             _ => None,
         };
-        objection.map_or(part, Part::Foreign)
+        objection.map_or(role, StatementRole::Unsupported)
     }
 
     /// Runs a statement on the tables as they are at this point.
-    fn apply(&mut self, written: Written<'_>, part: &Part) -> Judged {
+    fn apply(&mut self, written: Written<'_>, role: &StatementRole) -> Judged {
         let Written { text, dialect, tree, database, .. } = written;
         let name = tree.objects.first();
         let existed = name.is_none_or(|name| self.exists(name, database));
@@ -172,8 +173,10 @@ impl<'c> Reader<'c> {
         let weighs = self.weighs(tree, database, read.as_deref());
         let applied = self.catalog.run(tree, text, database, &self.profile);
         let judgement = self.judge(written, &applied);
-        let watches = match part {
-            Part::Change => self.history.schema(self.drafts.len() + 1, tree, &applied, database, self.catalog),
+        let watches = match role {
+            StatementRole::Change => {
+                self.history.schema(self.analyses.len() + 1, tree, &applied, database, self.catalog)
+            }
             _ => Vec::new(),
         };
         let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
@@ -212,10 +215,10 @@ impl<'c> Reader<'c> {
         judgement
     }
 
-    fn draft(&mut self, written: Written<'_>, part: Part, judged: Judged) -> Draft {
+    fn analyze(&mut self, written: Written<'_>, role: StatementRole, judged: Judged) -> Analysis {
         let Written { file, position, text, dialect, tree, database } = written;
         if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
-            for (loss, _) in self.drafts.iter_mut().flat_map(|draft| &mut draft.data.destroys) {
+            for (loss, _) in self.analyses.iter_mut().flat_map(|analysis| &mut analysis.data.destroys) {
                 loss.look_at(tree, text, database);
             }
         }
@@ -228,10 +231,10 @@ impl<'c> Reader<'c> {
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
         let session = self.session.before(text, dialect);
-        let shadow = ColumnChange::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
+        let shadow = ShadowColumn::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
-        let is_change = part == Part::Change;
+        let is_change = role == StatementRole::Change;
         let in_place = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
         let effect = StatementEffect {
             kind: tree.kind,
@@ -249,12 +252,15 @@ impl<'c> Reader<'c> {
             lift_at: lift_at(tree),
             stays_here: stays_here.or_else(|| own.as_ref().map(|own| own.why.clone())),
             zone_use: zone.uses,
-            alike: zone.instead.or(own.and_then(|own| own.instead)).or_else(|| filled_apart(tree, text, dialect)),
+            deterministic: zone
+                .instead
+                .or(own.and_then(|own| own.instead))
+                .or_else(|| filled_apart(tree, text, dialect)),
             split: parts(tree, text, &applied, &judgement, &self.profile),
             rolling: rolling(tree, text, &applied, &self.profile),
             preparation: preparation(tree, text, &applied, dialect),
             no_shadow: shadow.clone().and_then(Result::err),
-            new_column: shadow.and_then(Result::ok),
+            shadow_column: shadow.and_then(Result::ok),
             alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
             copy,
         };
@@ -263,8 +269,8 @@ impl<'c> Reader<'c> {
         let (file, line, sql) = (file.to_owned(), position.line, text.to_owned());
         let filled =
             matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))));
-        Draft {
-            index: self.drafts.len() + 1,
+        Analysis {
+            index: self.analyses.len() + 1,
             source: StatementSource { file, line, sql, written: None, session, steps: Vec::new(), database: default },
             column: position.column,
             dialect,
@@ -277,7 +283,7 @@ impl<'c> Reader<'c> {
             judgement,
             rehearsal: ScratchResult::default(),
             after: applied.after.clone(),
-            way_back: way_back(tree, text, &applied, database),
+            rollback: rollback(tree, text, &applied, database),
             switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
             idempotence: Idempotence::of(tree, &applied),
             problems: if is_change { applied.problems } else { Vec::new() },
@@ -286,15 +292,15 @@ impl<'c> Reader<'c> {
             part_of: self.part_of,
             limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
             mentions: mentions(tree, text, database, dialect),
-            part,
+            role,
         }
     }
 
     /// What each node would compute by itself for the rows that are there.
     fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
         // An UPDATE in the place of the same statement has put the values there already.
-        let puts = |last: &Draft| last.part == Part::Rows && last.part_of.written == self.part_of.written;
-        if judged.data.empty || self.part_of.of > 1 && self.drafts.last().is_some_and(puts) {
+        let puts = |last: &Analysis| last.role == StatementRole::Rows && last.part_of.written == self.part_of.written;
+        if judged.data.empty || self.part_of.of > 1 && self.analyses.last().is_some_and(puts) {
             return None;
         }
         let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
@@ -316,21 +322,21 @@ impl<'c> Reader<'c> {
     }
 
     /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
-    fn follow_rows(&mut self, draft: &mut Draft, routine: Option<Routine>) {
-        let database = draft.source.database.clone();
+    fn follow_rows(&mut self, analysis: &mut Analysis, routine: Option<Routine>) {
+        let database = analysis.source.database.clone();
         let database = database.as_deref();
-        let change = routine.as_ref().map(Routine::change).or_else(|| change(&draft.source.sql, draft.dialect));
+        let change = routine.as_ref().map(Routine::change).or_else(|| change(&analysis.source.sql, analysis.dialect));
         let divided = change
             .as_ref()
-            .map(|change| backfill::divided(change, &draft.source.sql, draft.dialect, database, self.catalog));
-        draft.backfill.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
+            .map(|change| backfill::divided(change, &analysis.source.sql, analysis.dialect, database, self.catalog));
+        analysis.backfill.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
         let needs_session = change.as_ref().is_none_or(|change| change.needs_session);
         match &routine {
             Some(routine) => self.session.computes(routine.sets.clone()),
-            None if needs_session => self.session.computes(SessionUse::of(&draft.source.sql, draft.dialect).sets),
+            None if needs_session => self.session.computes(SessionUse::of(&analysis.source.sql, analysis.dialect).sets),
             None => {}
         }
-        draft.backfill.rows = Some(RowWork {
+        analysis.backfill.rows = Some(RowWork {
             parts: divided.and_then(Result::ok),
             needs_session,
             transaction: self.transactions.begun,
@@ -338,10 +344,10 @@ impl<'c> Reader<'c> {
             routine,
             ..RowWork::default()
         });
-        self.history.rows(draft, change.as_ref(), self.catalog);
+        self.history.rows(analysis, change.as_ref(), self.catalog);
         if let Some(change) = &change {
-            draft.take_rows(change, database);
-            draft.backfill.seeds_ids = draft.effect.names.iter().any(|table| self.seeds_ids(change, table));
+            analysis.take_rows(change, database);
+            analysis.backfill.seeds_ids = analysis.effect.names.iter().any(|table| self.seeds_ids(change, table));
             self.changed.extend(backfill::tables(&change.changed, database));
         }
     }
@@ -358,7 +364,7 @@ impl<'c> Reader<'c> {
 
     /// Whether the migration has made a trigger. It might run for each row that is filled.
     fn makes_trigger(&self) -> bool {
-        self.drafts.iter().any(|draft| draft.effect.kind == Kind::CreateTrigger)
+        self.analyses.iter().any(|analysis| analysis.effect.kind == Kind::CreateTrigger)
     }
 
     /// What a statement asks the rows: those of today, or, where statements before it change them, those that it will meet.

@@ -135,18 +135,18 @@ pub(crate) fn measured(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> 
 mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::analyze::texts::analyzed;
 
     /// What each statement destroys of today's data.
     fn lost(text: &str) -> Vec<Vec<String>> {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let dump = "CREATE TABLE app.t (id INT PRIMARY KEY, title VARCHAR(128), n INT);";
         let mut catalog = Catalog::from_dump(dump, profile.settings.clone());
-        let drafts = drafted(text, "app", &mut catalog, &profile);
+        let analyses = analyzed(text, "app", &mut catalog, &profile);
         let words = |destroyed: (Loss, Rows)| {
             Destroyed { loss: destroyed.0, rows: None, bytes: None, not_kept: None }.to_string()
         };
-        drafts.into_iter().map(|draft| draft.data.destroys.into_iter().map(words).collect()).collect()
+        analyses.into_iter().map(|analysis| analysis.data.destroys.into_iter().map(words).collect()).collect()
     }
 
     #[test]
@@ -180,8 +180,8 @@ mod tests {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         for (table, asked) in [("(id INT PRIMARY KEY, a INT)", 0), ("(id INT, a INT)", 1)] {
             let mut catalog = Catalog::from_dump(&format!("CREATE TABLE app.t {table};"), profile.settings.clone());
-            let drafts = drafted("ALTER IGNORE TABLE t ADD UNIQUE (a)", "app", &mut catalog, &profile);
-            assert_eq!((drafts[0].data.data_checks.len(), drafts[0].data.destroys.len()), (asked, 1), "{table}");
+            let analyses = analyzed("ALTER IGNORE TABLE t ADD UNIQUE (a)", "app", &mut catalog, &profile);
+            assert_eq!((analyses[0].data.data_checks.len(), analyses[0].data.destroys.len()), (asked, 1), "{table}");
         }
     }
 

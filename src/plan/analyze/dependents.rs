@@ -9,7 +9,7 @@ use crate::ddl::ast::{Body, Kind, ObjectName, Operation, PartitionOp, Statement}
 use crate::ddl::model::{Catalog, Lookup, Table, Visibility};
 use crate::ddl::{Reason, parse};
 use crate::plan::facts::TableName;
-use crate::plan::{Dependent, Draft};
+use crate::plan::{Analysis, Dependent};
 use crate::sql::{Dialect, quote_name};
 use crate::usage::{Known, Program, Thing, Use, Uses, lower};
 use crate::verify::{Object, ObjectKind};
@@ -78,13 +78,13 @@ fn clause_takes(operation: &Operation) -> bool {
 
 /// The objects that fail after the statements, in their order. `before` is what is known of the tables before the first one,
 /// `programs` what the server holds.
-pub fn dependents(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Vec<Dependent> {
-    Dependencies::after(drafts, before, programs).end()
+pub fn dependents(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Vec<Dependent> {
+    Dependencies::after(analyses, before, programs).end()
 }
 
 /// What the statements take away, by the number of the statement that does.
-pub fn taken(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Vec<(usize, Thing)> {
-    let dependencies = Dependencies::after(drafts, before, programs);
+pub fn taken(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Vec<(usize, Thing)> {
+    let dependencies = Dependencies::after(analyses, before, programs);
     let gone = dependencies.lost.iter().filter(|(thing, _)| !dependencies.is_there(thing));
     gone.map(|(thing, index)| (*index, thing.clone())).collect()
 }
@@ -109,7 +109,7 @@ fn key(object: &Object) -> Object {
 
 impl Dependencies {
     /// Follows the statements to their end.
-    fn after(drafts: &[Draft], before: &Catalog, programs: &[Program]) -> Self {
+    fn after(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Self {
         let mut new = Self {
             dialect: before.settings.dialect,
             catalog: before.clone(),
@@ -118,7 +118,7 @@ impl Dependencies {
             lost: BTreeMap::new(),
         };
         before.tables().for_each(|table| new.learn(table));
-        drafts.iter().filter(|draft| draft.is_valid_change()).for_each(|draft| new.follow(draft));
+        analyses.iter().filter(|analysis| analysis.is_valid_change()).for_each(|analysis| new.follow(analysis));
         new
     }
 
@@ -131,8 +131,8 @@ impl Dependencies {
         }
     }
 
-    fn follow(&mut self, draft: &Draft) {
-        let (text, database) = (draft.source.sql.as_str(), draft.source.database.as_deref());
+    fn follow(&mut self, analysis: &Analysis) {
+        let (text, database) = (analysis.source.sql.as_str(), analysis.source.database.as_deref());
         let tree = parse(text, self.dialect);
         let names: BTreeSet<TableName> = tree.touched().iter().map(|name| table_name(name, database)).collect();
         let stood =
@@ -143,7 +143,7 @@ impl Dependencies {
         for (name, was) in were {
             let now = match self.catalog.table(Some(&name.database), &name.table) {
                 Lookup::Absent => {
-                    self.lost.insert(Thing::Table(lower(&name)), draft.index);
+                    self.lost.insert(Thing::Table(lower(&name)), analysis.index);
                     None
                 }
                 now => now.table().cloned(),
@@ -152,12 +152,12 @@ impl Dependencies {
                 self.learn(now);
             }
             match (was, now) {
-                (Some(was), Some(now)) => self.compare(&lower(&name), &was, &now, draft.index),
-                (None, None) => self.by_clauses(&lower(&name), &tree, draft.index),
+                (Some(was), Some(now)) => self.compare(&lower(&name), &was, &now, analysis.index),
+                (None, None) => self.by_clauses(&lower(&name), &tree, analysis.index),
                 _ => {}
             }
         }
-        self.programs_follow(&tree, draft, database);
+        self.programs_follow(&tree, analysis, database);
     }
 
     /// What a table had and has no more.
@@ -195,7 +195,7 @@ impl Dependencies {
     }
 
     /// Views, triggers, routines and events come, go and move.
-    fn programs_follow(&mut self, tree: &Statement, draft: &Draft, database: Option<&str>) {
+    fn programs_follow(&mut self, tree: &Statement, analysis: &Analysis, database: Option<&str>) {
         let names: Vec<TableName> = tree.objects.iter().map(|name| lower(&table_name(name, database))).collect();
         let dropped = match tree.kind {
             Kind::DropView => ObjectKind::View,
@@ -212,17 +212,17 @@ impl Dependencies {
                 return;
             }
             Kind::DropDatabase => {
-                for name in &draft.data.drops {
+                for name in &analysis.data.drops {
                     let name = name.to_lowercase();
                     self.programs.retain(|object, _| object.database != name);
-                    self.lost.insert(Thing::Database(name), draft.index);
+                    self.lost.insert(Thing::Database(name), analysis.index);
                 }
                 return;
             }
             Kind::RenameTable | Kind::AlterTable => return self.renamed(tree, database),
             _ => {
-                let Some(program) = Program::made(tree, &draft.source.sql, database, self.dialect) else { return };
-                self.replaced(&program, draft.index);
+                let Some(program) = Program::made(tree, &analysis.source.sql, database, self.dialect) else { return };
+                self.replaced(&program, analysis.index);
                 self.programs.insert(key(&program.object), program);
                 return;
             }
@@ -230,7 +230,7 @@ impl Dependencies {
         for name in names {
             self.programs.remove(&Object::new(dropped, &name.database, &name.table));
             if matches!(dropped, ObjectKind::Procedure | ObjectKind::Function | ObjectKind::Package) {
-                self.lost.insert(Thing::Routine(name), draft.index);
+                self.lost.insert(Thing::Routine(name), analysis.index);
             }
         }
     }

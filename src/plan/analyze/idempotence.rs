@@ -116,14 +116,14 @@ fn only_once(operation: &Operation) -> bool {
 mod tests {
     use crate::ddl::ServerProfile;
     use crate::ddl::model::Catalog;
-    use crate::plan::Draft;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::Analysis;
+    use crate::plan::analyze::texts::analyzed;
 
-    fn read(sql: &str) -> Draft {
+    fn read(sql: &str) -> Analysis {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::new(profile.settings.clone());
         let create = "CREATE TABLE t (a INT PRIMARY KEY, b INT, c INT, KEY k (b))";
-        drafted(format!("{create}; {sql}"), "app", &mut catalog, &profile).pop().unwrap()
+        analyzed(format!("{create}; {sql}"), "app", &mut catalog, &profile).pop().unwrap()
     }
 
     #[test]

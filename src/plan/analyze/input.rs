@@ -1,7 +1,7 @@
 //! One statement as the planner takes it in: from the texts of a migration, or from a saved plan.
 
 use crate::dml::Routine;
-use crate::plan::{Part, PartOf};
+use crate::plan::{PartOf, StatementRole};
 use crate::sql::{Dialect, Position};
 
 /// A statement in its place, not yet parsed.
@@ -13,7 +13,7 @@ pub(crate) struct Input<'a> {
     /// The default database in force.
     pub(crate) database: Option<&'a str>,
     /// What it is to the plan, where its text does not show it.
-    pub(crate) known: Option<Part>,
+    pub(crate) known: Option<StatementRole>,
     pub(crate) part_of: PartOf,
     /// The user's statement, where this one stands in its place.
     pub(crate) written: Option<&'a str>,

@@ -8,7 +8,7 @@ use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, Pa
 use crate::dml::{Name, Routine, change};
 use crate::plan::backfill::tables;
 use crate::plan::facts::TableName;
-use crate::plan::{Part, part};
+use crate::plan::{StatementRole, role};
 use crate::sql::Dialect;
 
 /// What statements name: what a planner has to look up.
@@ -41,7 +41,7 @@ impl Named {
         let Input { file, position, text, dialect, database, known, routine, .. } = input;
         let tree = crate::ddl::parse(text, dialect);
         let called = routine.or(procedures.follow(&tree, text, dialect, database)).map(|routine| routine.change());
-        let is_of_rows = known.is_none() && (called.is_some() || part(&tree, text, dialect) == Part::Rows);
+        let is_of_rows = known.is_none() && (called.is_some() || role(&tree, text, dialect) == StatementRole::Rows);
         let (tables, unqualified) = match is_of_rows.then(|| called.or_else(|| change(text, dialect))).flatten() {
             Some(change) => {
                 let nowhere = change.named.iter().find(|(written, _)| written.is_none() && database.is_none());

@@ -2,10 +2,10 @@
 //! more expensive answer counts.
 
 use crate::ddl::{Algorithm, Moves, Reason};
-use crate::plan::{Draft, Played};
+use crate::plan::{Analysis, ServerChoice};
 use crate::reason_code;
 
-impl Played {
+impl ServerChoice {
     fn words(self) -> String {
         let lock = self.lock.map_or_else(String::new, |lock| format!(", LOCK={}", lock.keyword()));
         format!("ALGORITHM={}{lock}", self.algorithm.keyword())
@@ -15,20 +15,20 @@ impl Played {
 /// The reason that the rules and the server differ.
 const DIFFERS: &str = "server-differs";
 
-impl Draft {
+impl Analysis {
     /// Takes over what the server did on an empty copy.
-    pub(crate) fn take_played(&mut self, played: Played) {
+    pub(crate) fn take_server_choice(&mut self, played: ServerChoice) {
         self.rehearsal.on_empty_copy = Some(played);
         let Some(algorithm) = self.judgement.algorithm else { return };
         let lock = self.judgement.lock;
-        let rules = Played { algorithm, lock };
+        let rules = ServerChoice { algorithm, lock };
         // What is demanded by a variable is not what the server would need. Where the rules lack a fact, they take the worst.
         let demanded = self.judgement.reasons.iter().any(|reason| reason.code == reason_code::DEMANDS_COPY);
         let cheaper = played.algorithm <= algorithm && played.lock <= lock;
         if played == rules || cheaper && (demanded || !self.judgement.certain) {
             return;
         }
-        let worst = Played { algorithm: algorithm.max(played.algorithm), lock: lock.max(played.lock) };
+        let worst = ServerChoice { algorithm: algorithm.max(played.algorithm), lock: lock.max(played.lock) };
         self.differs(format!(
             "On an empty copy of the table the server took {}; the rules of this program say {}. The plan counts on {}. \
              Please report the statement and the table.",

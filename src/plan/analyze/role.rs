@@ -8,7 +8,7 @@ use crate::sql::{self, Cursor, Dialect, Function, TokenKind};
 
 /// What a statement is to a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum StatementRole {
     /// A schema change: it is judged, and runs by some method.
     Change,
     /// It shapes the session in which the statements after it run.
@@ -18,7 +18,7 @@ pub enum Part {
     /// It is left out, because nothing would come of it here. Why, in a sentence.
     LeftOut(&'static str),
     /// It does not belong here.
-    Foreign(Reason),
+    Unsupported(Reason),
 }
 
 /// Session variables that migrations and dumps set, and that touch nothing but the session's own statements.
@@ -93,8 +93,8 @@ const MAINTENANCE: &[Kind] = &[
 ];
 
 /// What a statement is to a plan. `text` is what it was parsed from.
-pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
-    let refused = |why: Option<Reason>| why.map(Part::Foreign);
+pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRole {
+    let refused = |why: Option<Reason>| why.map(StatementRole::Unsupported);
     let own = &statement.set_statement;
     let wrong = for_one_node(text)
         .or_else(|| several(text, dialect))
@@ -104,61 +104,65 @@ pub fn part(statement: &Statement, text: &str, dialect: Dialect) -> Part {
         return refusal;
     }
     match statement.kind.class() {
-        Class::Ddl if statement.body == Body::OwnAccount => Part::Foreign(setting_refused(
+        Class::Ddl if statement.body == Body::OwnAccount => StatementRole::Unsupported(setting_refused(
             "It changes the account that runs this plan, which could then no longer log in, or have other privileges. \
              Name the account that is meant: FOR 'user'@'host'.",
         )),
-        Class::Ddl => refused(of_program(statement.kind, text, dialect)).unwrap_or(Part::Change),
-        Class::Admin if MAINTENANCE.contains(&statement.kind) => Part::Change,
+        Class::Ddl => refused(of_program(statement.kind, text, dialect)).unwrap_or(StatementRole::Change),
+        Class::Admin if MAINTENANCE.contains(&statement.kind) => StatementRole::Change,
         Class::Session => match (&statement.kind, &statement.body) {
-            (Kind::Use, _) => Part::LeftOut("The statements after it are planned with this database."),
-            (Kind::Deallocate, _) => Part::LeftOut("What was prepared is sent as a statement of its own."),
+            (Kind::Use, _) => StatementRole::LeftOut("The statements after it are planned with this database."),
+            (Kind::Deallocate, _) => StatementRole::LeftOut("What was prepared is sent as a statement of its own."),
             (_, Body::Set(assignments))
                 if assignments.iter().all(|one| one.name == "autocommit" && one.scope == Scope::Session) =>
             {
-                Part::LeftOut("Row changes are committed when they have run, those between BEGIN and COMMIT together.")
+                StatementRole::LeftOut(
+                    "Row changes are committed when they have run, those between BEGIN and COMMIT together.",
+                )
             }
             (_, Body::Set(assignments)) => {
                 refused(objection(assignments).or_else(|| evaluated(assignments, text, dialect)))
-                    .unwrap_or(Part::Session)
+                    .unwrap_or(StatementRole::Session)
             }
-            (Kind::Set, _) => Part::Foreign(setting_refused(
+            (Kind::Set, _) => StatementRole::Unsupported(setting_refused(
                 "This SET may affect schema changes in an unknown way. Leave it out, or write each setting in a SET of \
                  its own.",
             )),
             _ => foreign(statement.kind),
         },
         Class::Transaction if statement.kind == Kind::Transaction => of_transaction(text),
-        Class::Transaction if statement.kind != Kind::Xa => Part::LeftOut(
+        Class::Transaction if statement.kind != Kind::Xa => StatementRole::LeftOut(
             "A lock holds on one node only. Where the statements after it rely on it, triggers keep writers out on every node.",
         ),
         Class::Dml if statement.kind == Kind::Dml => match text.get(..4) {
             Some(word) if word.eq_ignore_ascii_case("LOAD") => foreign(statement.kind),
-            _ => Part::Rows,
+            _ => StatementRole::Rows,
         },
         Class::Query | Class::Dml
             if matches!(statement.kind, Kind::Query | Kind::Show | Kind::Explain | Kind::Help | Kind::Do) =>
         {
             match of_query(text, dialect) {
-                Some(reason) => Part::Foreign(reason),
-                None if sets_sequence(text, dialect) => Part::Rows,
-                None if sets_variables(text, dialect) => refused(only_read(text, dialect)).unwrap_or(Part::Session),
-                None => Part::LeftOut("It only reads, and its result is not shown."),
+                Some(reason) => StatementRole::Unsupported(reason),
+                None if sets_sequence(text, dialect) => StatementRole::Rows,
+                None if sets_variables(text, dialect) => {
+                    refused(only_read(text, dialect)).unwrap_or(StatementRole::Session)
+                }
+                None => StatementRole::LeftOut("It only reads, and its result is not shown."),
             }
         }
         _ => foreign(statement.kind),
     }
 }
 
-fn of_transaction(text: &str) -> Part {
+fn of_transaction(text: &str) -> StatementRole {
     let mut words = text.split_whitespace().map(str::to_ascii_uppercase);
     if words.next().is_some_and(|word| word.starts_with("ROLLBACK")) {
-        return Part::Foreign(Reason::new(
+        return StatementRole::Unsupported(Reason::new(
             "rollback",
             "It takes back the row changes before it. Leave out these and the ROLLBACK.",
         ));
     }
-    Part::LeftOut("Row changes up to COMMIT run as one transaction; schema changes commit by themselves.")
+    StatementRole::LeftOut("Row changes up to COMMIT run as one transaction; schema changes commit by themselves.")
 }
 
 /// `SELECT .. INTO @a`, `SELECT @a := ..`
@@ -421,7 +425,7 @@ pub(crate) fn lift_at(statement: &Statement) -> Option<u32> {
     statement.set_statement.last().filter(|_| limited).map(|last| last.value.end)
 }
 
-fn foreign(kind: Kind) -> Part {
+fn foreign(kind: Kind) -> StatementRole {
     let text = match kind.class() {
         Class::Dml => {
             "A stored program or a file decides what it does, so it is unknown here. Write the statements that it runs \
@@ -435,7 +439,7 @@ fn foreign(kind: Kind) -> Part {
         Class::Admin => "It administers one server and is not a schema change; run it on the node that is meant.",
         Class::Unknown | Class::Ddl => "What it does is unknown.",
     };
-    Part::Foreign(Reason::new("not-ddl", text))
+    StatementRole::Unsupported(Reason::new("not-ddl", text))
 }
 
 #[cfg(test)]
@@ -443,9 +447,9 @@ mod tests {
     use super::*;
     use crate::sql::ServerVersion;
 
-    fn read(text: &str) -> Part {
+    fn read(text: &str) -> StatementRole {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
-        part(&crate::ddl::parse(text, dialect), text, dialect)
+        role(&crate::ddl::parse(text, dialect), text, dialect)
     }
 
     #[test]
@@ -462,7 +466,7 @@ mod tests {
             "/*!40101 SET NAMES 'latin1' COLLATE latin1_bin */",
             "SET sql_mode = '', CHARACTER SET utf8",
         ] {
-            assert_eq!(read(text), Part::Session, "{text}");
+            assert_eq!(read(text), StatementRole::Session, "{text}");
         }
         for text in [
             "SET GLOBAL foreign_key_checks = 0",
@@ -487,7 +491,7 @@ mod tests {
             "BEGIN NOT ATOMIC SET wsrep_on = OFF; DROP TABLE t; END",
             "EXECUTE IMMEDIATE 'SET wsrep_on = OFF'",
         ] {
-            assert!(matches!(read(text), Part::Foreign(_)), "{text}");
+            assert!(matches!(read(text), StatementRole::Unsupported(_)), "{text}");
         }
     }
 
@@ -510,7 +514,7 @@ mod tests {
                 format!("/*!100000 SET STATEMENT {settings} FOR */ DROP TABLE t"),
                 format!("/*M!100000 SET STATEMENT {settings} FOR */ CREATE VIEW v AS SELECT 1"),
             ] {
-                assert_eq!(read(&text) == Part::Change, allowed, "{text}");
+                assert_eq!(read(&text) == StatementRole::Change, allowed, "{text}");
             }
         }
     }
@@ -532,7 +536,7 @@ mod tests {
             ("CREATE PROCEDURE p() BEGIN SET SESSION wsrep_sync_wait = 1; SELECT 1; END", true),
             ("CREATE TABLE t (a INT COMMENT 'SET wsrep_on = OFF')", true),
         ] {
-            assert_eq!(read(text) == Part::Change, allowed, "{text}");
+            assert_eq!(read(text) == StatementRole::Change, allowed, "{text}");
         }
     }
 
@@ -545,7 +549,7 @@ mod tests {
             ("SET DEFAULT ROLE r FOR u", true),
             ("SET DEFAULT ROLE r", false),
         ] {
-            assert_eq!(read(text) == Part::Change, allowed, "{text}");
+            assert_eq!(read(text) == StatementRole::Change, allowed, "{text}");
         }
     }
 
@@ -558,7 +562,7 @@ mod tests {
             ("CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 2; END;", true),
             ("CREATE TABLE t (a INT COMMENT 'a; b');", true),
         ] {
-            assert_eq!(matches!(read(text), Part::Change), allowed, "{text}");
+            assert_eq!(matches!(read(text), StatementRole::Change), allowed, "{text}");
         }
     }
 }

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::analysis::Apart;
+use super::analysis::Replacements;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{Catalog, Lookup};
 use crate::ddl::{Reason, parse};
-use crate::plan::Draft;
+use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::sql::{Dialect, Span, spliced, tokens};
 
@@ -24,16 +24,16 @@ pub(crate) fn in_one_session(tree: &Statement) -> Option<Reason> {
 
 /// What runs in the place of statements that make and drop temporary tables. `before` is what is known of the tables before the
 /// first statement.
-pub(crate) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
+pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
     let dialect = before.settings.dialect;
-    let mut found = Apart::new();
+    let mut found = Replacements::new();
     let mut there: BTreeSet<TableName> = BTreeSet::new();
-    for draft in drafts.iter().filter(|draft| draft.part_of.of == 1) {
-        let tree = parse(&draft.source.sql, dialect);
-        let written = draft.part_of.written;
+    for analysis in analyses.iter().filter(|analysis| analysis.part_of.of == 1) {
+        let tree = parse(&analysis.source.sql, dialect);
+        let written = analysis.part_of.written;
         match &tree.body {
             Body::CreateTable(create) if create.temporary => {
-                let Some(name) = draft.effect.tables.first() else { continue };
+                let Some(name) = analysis.effect.tables.first() else { continue };
                 let is_new =
                     matches!(before.table(Some(&name.database), &name.table), Lookup::Absent | Lookup::Unknown);
                 let plain = create.partition_by.is_none() && create.foreign_keys.is_empty();
@@ -43,19 +43,19 @@ pub(crate) fn instead(drafts: &[Draft], before: &Catalog) -> Apart {
                 // Other engines keep their rows on one node.
                 let engine = create.options.iter().filter(|option| option.name == "engine");
                 let engine = engine.map(|option| (option.span, "ENGINE=InnoDB"));
-                found.insert(written, vec![lasting(&draft.source.sql, dialect, engine)]);
+                found.insert(written, vec![lasting(&analysis.source.sql, dialect, engine)]);
                 there.insert(name.clone());
             }
             Body::Drop(drop) if tree.kind == Kind::DropTable => {
-                let ours = draft.effect.tables.iter().filter(|name| there.remove(name)).count();
+                let ours = analysis.effect.tables.iter().filter(|name| there.remove(name)).count();
                 if drop.temporary && ours > 0 {
-                    found.insert(written, vec![lasting(&draft.source.sql, dialect, std::iter::empty())]);
+                    found.insert(written, vec![lasting(&analysis.source.sql, dialect, std::iter::empty())]);
                 }
             }
             _ => {}
         }
     }
-    if let Some(last) = drafts.last().filter(|_| !there.is_empty()) {
+    if let Some(last) = analyses.last().filter(|_| !there.is_empty()) {
         let left: Vec<String> = there.iter().map(TableName::quoted).collect();
         let texts = found.entry(last.part_of.written).or_insert_with(|| vec![last.source.sql.clone()]);
         texts.push(format!("DROP TABLE IF EXISTS {}", left.join(", ")));

@@ -1,18 +1,18 @@
-//! Texts become drafts: their statements, read and judged, and not yet decided on. `build` decides.
+//! Texts become analyses: their statements, read and judged, and not yet decided on. `build` decides.
 
-use super::analyzer::Reader;
+use super::analyzer::StatementAnalyzer;
 use super::input::Input;
 use super::named_objects::routine;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::migration::{Direction, Migration, Run, Runs, Text, Unreadable};
-use crate::plan::{Apart, Draft, Drafts, Named, Part, PartOf, Plan};
+use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
 use crate::sql::{self, Position, Source};
 
 /// Texts that are to be planned, and how they are read.
 #[derive(Clone, Copy, Debug)]
-pub struct Drafter<'a> {
+pub struct Analyzer<'a> {
     /// The texts, in order.
     pub texts: &'a [Text],
     /// Up or down.
@@ -23,29 +23,29 @@ pub struct Drafter<'a> {
     pub profile: &'a ServerProfile,
 }
 
-impl Drafter<'_> {
+impl Analyzer<'_> {
     /// Reads the statements with the texts of `instead` in the place of some. Each is judged on `catalog`, which then follows it.
     ///
     /// # Errors
     /// The first place that cannot be planned at all: see [`Migration::each`]; and text that is no SQL.
-    pub fn draft(&self, catalog: &mut Catalog, instead: &Apart) -> Result<Drafts, Unreadable> {
-        let mut reader = Reader::new(catalog, self.profile);
-        let left_out = self.each(instead, |input| reader.statement(input))?;
-        Ok(Drafts { statements: reader.end(), left_out })
+    pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
+        let mut analyzer = StatementAnalyzer::new(catalog, self.profile);
+        let left_out = self.each(instead, |input| analyzer.statement(input))?;
+        Ok(Analyses { statements: analyzer.end(), left_out })
     }
 
     /// What the texts name. They are parsed for that, and not judged.
     ///
     /// # Errors
-    /// As [`Drafter::draft`].
+    /// As [`Analyzer::analyze`].
     pub fn named(&self) -> Result<Named, Unreadable> {
         let (mut named, mut procedures) = Default::default();
-        self.each(&Apart::new(), |input| Named::add(&mut named, input, &mut procedures))?;
+        self.each(&Replacements::new(), |input| Named::add(&mut named, input, &mut procedures))?;
         Ok(named)
     }
 
     /// Hands on each statement that is to run. Returns how many belong to the other way.
-    fn each(&self, instead: &Apart, mut take: impl FnMut(Input<'_>)) -> Result<usize, Unreadable> {
+    fn each(&self, instead: &Replacements, mut take: impl FnMut(Input<'_>)) -> Result<usize, Unreadable> {
         let mut written = 0;
         let mut database = self.database.map(ToOwned::to_owned);
         let mut left_out = 0;
@@ -60,11 +60,11 @@ impl Drafter<'_> {
                     database = Some(used.to_string());
                 }
                 let as_written = Run { database: database.clone(), ..Run::default() };
-                let left_out = || Some(Part::LeftOut(CHANGES_NOTHING));
-                let runs: Vec<(&Run, Option<Part>)> = match text.runs.get(&statement.offset) {
+                let left_out = || Some(StatementRole::LeftOut(CHANGES_NOTHING));
+                let runs: Vec<(&Run, Option<StatementRole>)> = match text.runs.get(&statement.offset) {
                     None => vec![(&as_written, None)],
                     Some(Runs::Unclear(why)) => {
-                        vec![(&as_written, Some(Part::Foreign(Reason::new("not-followed", why.clone()))))]
+                        vec![(&as_written, Some(StatementRole::Unsupported(Reason::new("not-followed", why.clone()))))]
                     }
                     Some(Runs::Statements(runs)) if runs.is_empty() => vec![(&as_written, left_out())],
                     Some(Runs::Statements(runs)) => {
@@ -120,14 +120,14 @@ fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
 }
 
 /// Reads the statements of a plan once more, as its texts were read, and judges them on `catalog`, which then follows them.
-pub(crate) fn redraft(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Draft> {
-    let mut reader = Reader::new(catalog, profile);
-    each_of(plan, profile, |input| reader.statement(input));
-    reader.end()
+pub(crate) fn reanalyze(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Analysis> {
+    let mut analyzer = StatementAnalyzer::new(catalog, profile);
+    each_of(plan, profile, |input| analyzer.statement(input));
+    analyzer.end()
 }
 
 /// What the statements of a plan name.
-pub(crate) fn named_again(plan: &Plan, profile: &ServerProfile) -> Named {
+pub(crate) fn named_in_plan(plan: &Plan, profile: &ServerProfile) -> Named {
     let (mut named, mut procedures) = Default::default();
     each_of(plan, profile, |input| Named::add(&mut named, input, &mut procedures));
     named
@@ -156,7 +156,7 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
             text,
             dialect,
             database: planned.source.database.as_deref(),
-            known: followed.then_some(Part::LeftOut(CHANGES_NOTHING)),
+            known: followed.then_some(StatementRole::LeftOut(CHANGES_NOTHING)),
             part_of: PartOf { written: 0, number: 1, of: 1 },
             written: planned.source.written.as_deref(),
             steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
@@ -169,17 +169,17 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
     }
 }
 
-/// The drafts of some statements, for tests.
+/// The analyses of some statements, for tests.
 #[cfg(test)]
-pub(crate) fn drafted(
+pub(crate) fn analyzed(
     sql: impl Into<Vec<u8>>,
     database: &str,
     catalog: &mut Catalog,
     profile: &ServerProfile,
-) -> Vec<Draft> {
+) -> Vec<Analysis> {
     let texts = [Text::new("-e", sql)];
-    let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some(database), profile };
-    drafter.draft(catalog, &Apart::new()).unwrap().statements
+    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile };
+    analyzer.analyze(catalog, &Replacements::new()).unwrap().statements
 }
 
 #[cfg(test)]
@@ -200,11 +200,11 @@ mod tests {
             ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
         ] {
             let texts = [Text::new("-e", sql)];
-            let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-            let named = drafter.named().unwrap().tables;
+            let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let named = analyzer.named().unwrap().tables;
             assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
-            let drafts = drafted(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();
-            let concerned = drafts.flat_map(|draft| draft.effect.tables.into_iter().chain(draft.mentions));
+            let analyses = analyzed(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();
+            let concerned = analyses.flat_map(|analysis| analysis.effect.tables.into_iter().chain(analysis.mentions));
             assert_eq!(named, concerned.collect::<BTreeSet<_>>(), "{sql}");
         }
     }

@@ -7,7 +7,7 @@
 use super::named_objects::read_by;
 use crate::ddl::ast::{Body, CreateSource, DefaultValue, Statement};
 use crate::ddl::model::{Applied, Catalog};
-use crate::ddl::{Alike, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
+use crate::ddl::{DeterministicRewrite, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
 use crate::plan::facts::{NodeObservation, nodes_by, on_nodes};
 use crate::sql::{Dialect, quote_name, spliced, tokens};
 
@@ -38,7 +38,7 @@ pub(crate) struct InZone {
     /// Why it must not be sent in TOI.
     pub(crate) against: Option<Reason>,
     /// What does the same and has a method.
-    pub(crate) instead: Option<Alike>,
+    pub(crate) instead: Option<DeterministicRewrite>,
 }
 
 impl Subject<'_> {
@@ -70,7 +70,7 @@ impl Subject<'_> {
     }
 
     /// The statement without a zone that it has no use for. A query may have one.
-    fn without_prefix(self) -> Option<Alike> {
+    fn without_prefix(self) -> Option<DeterministicRewrite> {
         if self.query().is_some() {
             return None;
         }
@@ -85,11 +85,11 @@ impl Subject<'_> {
             true => bare.to_owned(),
             false => format!("SET STATEMENT {} FOR {bare}", others.join(", ")),
         };
-        Some(Alike { statements: vec![sql], updates: false })
+        Some(DeterministicRewrite { statements: vec![sql], updates: false })
     }
 
     /// A new table cannot roll, but its defaults can: it is made with the current time in their place.
-    fn defaults_apart(self) -> Option<Alike> {
+    fn defaults_apart(self) -> Option<DeterministicRewrite> {
         let Body::CreateTable(create) = &self.tree.body else { return None };
         if create.source.is_some() || !self.tree.set_statement.is_empty() {
             return None;
@@ -114,7 +114,7 @@ impl Subject<'_> {
             let table = create.table.span().of(self.text);
             statements.push(format!("ALTER TABLE {table} {}", set.collect::<Vec<_>>().join(", ")));
         }
-        Some(Alike { statements, updates: false })
+        Some(DeterministicRewrite { statements, updates: false })
     }
 }
 
@@ -157,21 +157,24 @@ mod tests {
 
     use super::*;
     use crate::migration::{Direction, Text};
-    use crate::plan::{Apart, Draft, Drafter, Part};
+    use crate::plan::{Analysis, Analyzer, Replacements, StatementRole};
 
     const TABLES: &str = "CREATE DATABASE d; USE d; CREATE TABLE t (id INT PRIMARY KEY, dt DATETIME, ts TIMESTAMP NULL DEFAULT \
                           '2020-01-01 12:00:00', tm TIME); CREATE TABLE g (id INT PRIMARY KEY, ts TIMESTAMP NULL, v DATETIME AS \
                           (ts) VIRTUAL, day DATE AS (DATE(v)) STORED);";
 
     /// The schema changes that run on servers in UTC.
-    fn changes(sql: &str) -> Vec<Draft> {
+    fn changes(sql: &str) -> Vec<Analysis> {
         let mut profile = ServerProfile::of("10.11.19".parse().unwrap());
         profile.set("system_time_zone", "UTC");
         let mut catalog = Catalog::from_dump(TABLES, profile.settings.clone());
         let texts = [Text::new("-e", sql.to_owned())];
-        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-        let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut Apart::new()).unwrap().statements;
-        drafts.into_iter().filter(|draft| draft.part == Part::Change).collect()
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let analyses = analyzer
+            .analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut Replacements::new())
+            .unwrap()
+            .statements;
+        analyses.into_iter().filter(|analysis| analysis.role == StatementRole::Change).collect()
     }
 
     #[test]
@@ -203,18 +206,18 @@ mod tests {
             ("CREATE TABLE n LIKE t", false),
         ] {
             let own = changes(&format!("SET time_zone = '+02:00'; {sql}"));
-            assert_eq!(own.iter().any(|draft| draft.methods.stays_here.is_some()), depends, "{sql}");
-            assert!(own.iter().all(|draft| !draft.judgement.execute.contains("time_zone")), "{sql}");
+            assert_eq!(own.iter().any(|analysis| analysis.methods.stays_here.is_some()), depends, "{sql}");
+            assert!(own.iter().all(|analysis| !analysis.judgement.execute.contains("time_zone")), "{sql}");
             for same in ["'+00:00'", "'UTC'", "SYSTEM", "'+02:00'; SET time_zone = DEFAULT"] {
-                let drafts = changes(&format!("SET time_zone = {same}; {sql}"));
-                assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none()), "{same}: {sql}");
+                let analyses = changes(&format!("SET time_zone = {same}; {sql}"));
+                assert!(analyses.iter().all(|analysis| analysis.methods.stays_here.is_none()), "{same}: {sql}");
             }
         }
     }
 
     #[test]
     fn equal_forms_keep_the_zone_out_of_toi() {
-        let sent = |sql: &str| changes(sql).into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>();
+        let sent = |sql: &str| changes(sql).into_iter().map(|analysis| analysis.source.sql).collect::<Vec<_>>();
         assert_eq!(sent("SET STATEMENT time_zone = '+02:00' FOR DROP TABLE t"), ["DROP TABLE t"]);
         assert_eq!(
             sent("SET STATEMENT lock_wait_timeout=5, time_zone='+02:00' FOR ALTER TABLE t ADD n INT"),

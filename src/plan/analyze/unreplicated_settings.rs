@@ -171,13 +171,13 @@ fn matters(name: &str, statement: &Statement) -> bool {
 mod tests {
     use crate::ddl::ServerProfile;
     use crate::ddl::model::Catalog;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::analyze::texts::analyzed;
 
     /// The last statement.
-    fn last(version: &str, statements: &str) -> crate::plan::Draft {
+    fn last(version: &str, statements: &str) -> crate::plan::Analysis {
         let profile = ServerProfile::of(version.parse().unwrap());
         let mut catalog = Catalog::new(profile.settings.clone());
-        drafted(statements, "app", &mut catalog, &profile).pop().unwrap()
+        analyzed(statements, "app", &mut catalog, &profile).pop().unwrap()
     }
 
     /// Whether the last statement would do something else on the other nodes.

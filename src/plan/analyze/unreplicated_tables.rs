@@ -7,7 +7,7 @@ use crate::ddl::model::{Catalog, Table, engine_name};
 use crate::ddl::{Reason, parse};
 use crate::dml::Verb;
 use crate::plan::facts::{NodeFacts, TableName};
-use crate::plan::{Draft, Part};
+use crate::plan::{Analysis, StatementRole};
 use crate::usage::{Known, Program, Reading, Uses, lower, uses};
 use crate::verify::ObjectKind;
 
@@ -35,27 +35,29 @@ impl SchemaSoFar {
     }
 
     /// Takes over what a statement changes.
-    pub(crate) fn follow(&mut self, draft: &Draft) {
-        if draft.part != Part::Change && !matches!(draft.effect.kind, Kind::CreateTable | Kind::DropTable) {
+    pub(crate) fn follow(&mut self, analysis: &Analysis) {
+        if analysis.role != StatementRole::Change
+            && !matches!(analysis.effect.kind, Kind::CreateTable | Kind::DropTable)
+        {
             return;
         }
-        let (tree, database) = (parse(&draft.source.sql, draft.dialect), draft.source.database.as_deref());
-        self.catalog.apply(&tree, &draft.source.sql, database);
+        let (tree, database) = (parse(&analysis.source.sql, analysis.dialect), analysis.source.database.as_deref());
+        self.catalog.apply(&tree, &analysis.source.sql, database);
         // It was judged with the settings of the session.
-        draft.after.iter().for_each(|after| self.catalog.insert(after.clone()));
+        analysis.after.iter().for_each(|after| self.catalog.insert(after.clone()));
         let named = |program: &Program| {
             let name = lower(&TableName::new(&program.object.database, &program.object.name));
-            draft.effect.names.first().is_some_and(|first| lower(first) == name)
+            analysis.effect.names.first().is_some_and(|first| lower(first) == name)
         };
-        match draft.effect.kind {
+        match analysis.effect.kind {
             Kind::DropTrigger => self.programs.retain(|one| one.on.is_none() || !named(one)),
             Kind::DropTable => {
                 self.programs
-                    .retain(|one| one.on.as_ref().is_none_or(|(table, _)| !draft.effect.tables.contains(table)));
+                    .retain(|one| one.on.as_ref().is_none_or(|(table, _)| !analysis.effect.tables.contains(table)));
             }
             _ => {}
         }
-        if let Some(made) = Program::made(&tree, &draft.source.sql, database, draft.dialect) {
+        if let Some(made) = Program::made(&tree, &analysis.source.sql, database, analysis.dialect) {
             self.programs.retain(|one| one.object != made.object);
             self.programs.push(made);
         }
@@ -67,16 +69,16 @@ impl SchemaSoFar {
     }
 
     /// The tables that a change of rows writes to: by itself, and through views, triggers and routines.
-    pub(crate) fn written_by(&self, draft: &Draft, known: &Known) -> BTreeSet<TableName> {
-        let mut found: BTreeSet<TableName> = draft.effect.names.iter().cloned().collect();
+    pub(crate) fn written_by(&self, analysis: &Analysis, known: &Known) -> BTreeSet<TableName> {
+        let mut found: BTreeSet<TableName> = analysis.effect.names.iter().cloned().collect();
         if self.programs.is_empty() {
             return found;
         }
-        let reading = Reading { dialect: draft.dialect, database: draft.source.database.as_deref(), known };
+        let reading = Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known };
         let mut all =
-            if draft.source.sql.len() > LONGEST { Uses::default() } else { uses(&draft.source.sql, &reading) };
+            if analysis.source.sql.len() > LONGEST { Uses::default() } else { uses(&analysis.source.sql, &reading) };
         if all.written.is_empty() {
-            all.written.extend(draft.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
+            all.written.extend(analysis.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }
         let mut waiting: Vec<&Program> = self.programs.iter().collect();
         while let Some(at) = waiting.iter().position(|program| is_run_by(program, &all)) {
@@ -94,12 +96,12 @@ impl SchemaSoFar {
     }
 
     /// The engine of the table that CREATE TABLE .. SELECT fills; `None` for other statements.
-    pub(crate) fn filled_engine(&self, draft: &Draft) -> Option<String> {
-        let tree = draft.backfill.filled.then(|| parse(&draft.source.sql, draft.dialect))?;
+    pub(crate) fn filled_engine(&self, analysis: &Analysis) -> Option<String> {
+        let tree = analysis.backfill.filled.then(|| parse(&analysis.source.sql, analysis.dialect))?;
         let Body::CreateTable(create) = &tree.body else { return None };
         let written = create.options.iter().rfind(|option| option.name == "engine").map(|option| option.value.as_str());
         let set = tree.set_statement.iter().rfind(|one| one.name.ends_with("storage_engine"));
-        let set = set.map(|one| one.value.of(&draft.source.sql).trim().trim_matches(['\'', '"']));
+        let set = set.map(|one| one.value.of(&analysis.source.sql).trim().trim_matches(['\'', '"']));
         let engine = written.or(set).map_or_else(|| self.catalog.settings.engine.clone(), engine_name);
         (!create.temporary).then_some(engine)
     }
@@ -142,7 +144,7 @@ pub(crate) fn not_replicated(table: &TableName, engine: &str, server: &NodeFacts
 mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::analyze::texts::analyzed;
 
     /// The tables of other engines than InnoDB that the last statement writes to.
     fn written(sql: &str) -> Vec<String> {
@@ -150,9 +152,9 @@ mod tests {
         let dump =
             "CREATE DATABASE d; USE d; CREATE TABLE i (a INT PRIMARY KEY); CREATE TABLE m (a INT) ENGINE=MyISAM;";
         let before = Catalog::from_dump(dump, profile.settings.clone());
-        let mut drafts = drafted(sql, "d", &mut before.clone(), &profile);
-        let (last, mut schema) = (drafts.pop().unwrap(), SchemaSoFar::new(&before, &[]));
-        drafts.iter().for_each(|draft| schema.follow(draft));
+        let mut analyses = analyzed(sql, "d", &mut before.clone(), &profile);
+        let (last, mut schema) = (analyses.pop().unwrap(), SchemaSoFar::new(&before, &[]));
+        analyses.iter().for_each(|analysis| schema.follow(analysis));
         let own = |name: &TableName| schema.table(name).is_some_and(|table| is_unreplicated(&table.options.engine));
         schema.written_by(&last, &Known::default()).into_iter().filter(own).map(|name| name.table).collect()
     }

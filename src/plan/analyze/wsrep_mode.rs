@@ -3,10 +3,10 @@
 use crate::ddl::ast::{Body, ColumnKey, CreateSource, CreateTable, KeyType, Kind};
 use crate::ddl::{Reason, parse};
 use crate::plan::facts::{NodeFacts, TableName};
-use crate::plan::{Draft, SchemaSoFar};
+use crate::plan::{Analysis, SchemaSoFar};
 
 /// Why the server would refuse a statement. `schema` is what the statements before it leave. Measured on 10.11.19.
-pub(crate) fn against_wsrep_mode(draft: &Draft, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
+pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
     let refused = |mode: &str, why: String| {
         Some(Reason::new("wsrep-mode", format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))
     };
@@ -14,13 +14,13 @@ pub(crate) fn against_wsrep_mode(draft: &Draft, schema: &SchemaSoFar, server: &N
     if !keyed && !strict {
         return None;
     }
-    let tree = parse(&draft.source.sql, draft.dialect);
+    let tree = parse(&analysis.source.sql, analysis.dialect);
     let create = if let Body::CreateTable(create) = &tree.body { Some(&**create) } else { None };
     if keyed && create.is_some_and(|create| !names_primary_key(create)) {
         let why = "CREATE TABLE must name a primary key itself, also with LIKE, SELECT or TEMPORARY.";
         return refused("REQUIRED_PRIMARY_KEY", why.to_owned());
     }
-    let (name, engine) = engine(draft, schema, create).filter(|_| strict)?;
+    let (name, engine) = engine(analysis, schema, create).filter(|_| strict)?;
     refused("STRICT_REPLICATION", format!("The engine of {name} is {engine}. Use ENGINE=InnoDB."))
 }
 
@@ -31,21 +31,21 @@ fn names_primary_key(create: &CreateTable) -> bool {
 
 /// A table of the statement that is not InnoDB, and its engine.
 fn engine<'a>(
-    draft: &'a Draft,
+    analysis: &'a Analysis,
     schema: &'a SchemaSoFar,
     create: Option<&CreateTable>,
 ) -> Option<(&'a TableName, &'a str)> {
     let before = |name: &'a TableName| Some((name, schema.table(name)?));
-    let tables: Vec<_> = match draft.effect.kind {
+    let tables: Vec<_> = match analysis.effect.kind {
         Kind::CreateTable if matches!(create?.source, Some(CreateSource::Like(_))) => return None,
         // A conversion to InnoDB is allowed.
         Kind::CreateTable | Kind::AlterTable => {
-            draft.effect.tables.first().zip(draft.after.as_deref()).into_iter().collect()
+            analysis.effect.tables.first().zip(analysis.after.as_deref()).into_iter().collect()
         }
         Kind::CreateIndex | Kind::DropIndex | Kind::RenameTable | Kind::TruncateTable | Kind::DropTable => {
-            draft.effect.tables.iter().filter_map(before).collect()
+            analysis.effect.tables.iter().filter_map(before).collect()
         }
-        Kind::CreateTrigger => draft.mentions.iter().filter_map(before).collect(),
+        Kind::CreateTrigger => analysis.mentions.iter().filter_map(before).collect(),
         _ => return None,
     };
     let (name, table) = tables.into_iter().find(|(_, table)| !table.temporary && !table.is_innodb())?;

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::wanted_watches::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
-use crate::dml::{Parts, UpdateShape, Verb};
+use crate::dml::{Chunks, UpdateShape, Verb};
 use crate::plan::facts::TableName;
-use crate::plan::{Draft, Replay, ReplayedUpdate};
+use crate::plan::{Analysis, Replay, ReplayedUpdate};
 use crate::sql::quote_name;
 use crate::usage::{Thing, Uses};
 
@@ -72,12 +72,12 @@ pub(super) struct Backfill {
 }
 
 impl Backfill {
-    pub(super) fn of(draft: &Draft, shape: UpdateShape, table: &Table) -> Option<Self> {
-        let parts = draft.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
+    pub(super) fn of(analysis: &Analysis, shape: UpdateShape, table: &Table) -> Option<Self> {
+        let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
         Some(Self {
-            update: ReplayedUpdate { sql: draft.source.sql.clone(), parts },
+            update: ReplayedUpdate { sql: analysis.source.sql.clone(), parts },
             shape,
-            session: (draft.source.session.clone(), draft.source.database.clone()),
+            session: (analysis.source.session.clone(), analysis.source.database.clone()),
             columns: table.columns.iter().map(|column| (column.name.to_lowercase(), column.on_update_now)).collect(),
         })
     }
@@ -91,7 +91,7 @@ impl Backfill {
     fn on_every_row(&self) -> ReplayedUpdate {
         let (from, _) = self.update.parts.condition;
         let sql = format!("{} TRUE", &self.update.sql[..from]);
-        ReplayedUpdate { parts: Parts { condition: (from, sql.len()), ..self.update.parts.clone() }, sql }
+        ReplayedUpdate { parts: Chunks { condition: (from, sql.len()), ..self.update.parts.clone() }, sql }
     }
 }
 
@@ -217,7 +217,7 @@ fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnNam
         let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
         let parts = &backfill.update.parts;
         let sql = format!("UPDATE {} SET {}", parts.table.quoted(), assignments.join(", "));
-        let parts = Parts { shown: None, condition: (sql.len(), sql.len()), ..parts.clone() };
+        let parts = Chunks { shown: None, condition: (sql.len(), sql.len()), ..parts.clone() };
         updates.insert(0, ReplayedUpdate { sql, parts });
     }
     let is_source = |name: &String| {

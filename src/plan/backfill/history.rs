@@ -10,7 +10,7 @@ use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
 use crate::dml::{Change, UpdateShape, Verb};
-use crate::plan::Draft;
+use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::usage::{Known, Reading, Thing, Use, Uses, lower, uses};
 
@@ -88,8 +88,8 @@ impl RowHistory {
     }
 
     /// Follows a row change. `catalog` is what it finds.
-    pub(crate) fn rows(&mut self, draft: &Draft, change: Option<&Change>, catalog: &Catalog) {
-        let database = draft.source.database.as_deref();
+    pub(crate) fn rows(&mut self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) {
+        let database = analysis.source.database.as_deref();
         let named = change.map(|change| tables(&change.named, database)).unwrap_or_default();
         let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
@@ -97,22 +97,22 @@ impl RowHistory {
             |name: &TableName| catalog.table(Some(&name.database), &name.table).table().filter(|it| !it.incomplete);
         let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
         let known: Known = named.iter().filter_map(|name| Some((lower(name), columns(table(name)?)))).collect();
-        let shape = change.and_then(|change| UpdateShape::of(change, &draft.source.sql, draft.dialect));
-        let reading = Reading { dialect: draft.dialect, database, known: &known };
+        let shape = change.and_then(|change| UpdateShape::of(change, &analysis.source.sql, analysis.dialect));
+        let reading = Reading { dialect: analysis.dialect, database, known: &known };
         let reads = match (change, &shape) {
             (Some(change), _) if change.lists => Uses::default(),
             (_, Some(shape)) => uses(&shape.reads, &reading),
-            _ => uses(&draft.source.sql, &reading),
+            _ => uses(&analysis.source.sql, &reading),
         };
         let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
         let own = changed.first().and_then(table);
         self.changes.push(RowChange {
-            statement: draft.index,
+            statement: analysis.index,
             verb: change.map(|change| change.verb),
             tables: changed.iter().map(lower).collect(),
             sets,
             reads,
-            backfill: shape.zip(own).and_then(|(shape, own)| Backfill::of(draft, shape, own)),
+            backfill: shape.zip(own).and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
             ended: None,
         });
     }
@@ -312,7 +312,7 @@ impl Altered {
 mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::analyze::texts::analyzed;
 
     const TABLES: &str = "CREATE DATABASE d; USE d; \
                           CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(9), old VARCHAR(9), currency CHAR(3), n INT); \
@@ -322,15 +322,15 @@ mod tests {
     fn watched(sql: &str) -> String {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(TABLES, profile.settings.clone());
-        let drafts =
-            drafted(format!("ALTER TABLE t ADD new VARCHAR(9), ADD slug TEXT; {sql}"), "d", &mut catalog, &profile);
+        let analyses =
+            analyzed(format!("ALTER TABLE t ADD new VARCHAR(9), ADD slug TEXT; {sql}"), "d", &mut catalog, &profile);
         let shown = |watch: WantedWatch| match watch.replay {
             Some((_, replay)) => {
                 format!("replay {} {}-{} x{}", watch.table.table, watch.from, watch.until, replay.updates.len())
             }
             None => format!("fence {} {}-{}", watch.table.table, watch.from, watch.until),
         };
-        drafts.into_iter().flat_map(|draft| draft.backfill.watches).map(shown).collect::<Vec<_>>().join(", ")
+        analyses.into_iter().flat_map(|analysis| analysis.backfill.watches).map(shown).collect::<Vec<_>>().join(", ")
     }
 
     #[test]

@@ -5,54 +5,59 @@ use super::wanted_watches::WantedWatch;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;
-use crate::plan::{Draft, Part};
+use crate::plan::{Analysis, StatementRole};
 use crate::sql::{Dialect, comma_separated, tokens};
 
 /// Gives the last statement under each lock its watches. `today` is what clients know.
-pub(crate) fn locked(drafts: &mut [Draft], today: &Catalog) {
-    for start in 0..drafts.len() {
-        if drafts[start].effect.kind != Kind::LockTables {
+pub(crate) fn locked(analyses: &mut [Analysis], today: &Catalog) {
+    for start in 0..analyses.len() {
+        if analyses[start].effect.kind != Kind::LockTables {
             continue;
         }
-        let end = (start + 1..drafts.len()).find(|at| unlocks(&drafts[*at]));
-        let under = &drafts[start + 1..end.unwrap_or(drafts.len())];
-        let mut working = under.iter().filter(|draft| rests_on_lock(draft));
+        let end = (start + 1..analyses.len()).find(|at| unlocks(&analyses[*at]));
+        let under = &analyses[start + 1..end.unwrap_or(analyses.len())];
+        let mut working = under.iter().filter(|analysis| rests_on_lock(analysis));
         // One statement is atomic by itself, unless it runs in parts.
         let needed = match (working.next(), working.next()) {
-            (Some(only), None) => only.part == Part::Rows,
+            (Some(only), None) => only.role == StatementRole::Rows,
             (first, _) => first.is_some(),
         };
-        let Some(last) = under.iter().rfind(|draft| matches!(draft.part, Part::Change | Part::Rows)).filter(|_| needed)
+        let Some(last) = under
+            .iter()
+            .rfind(|analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Rows))
+            .filter(|_| needed)
         else {
             continue;
         };
-        let (from, until) = (drafts[start].index, last.index);
+        let (from, until) = (analyses[start].index, last.index);
         let is_known = |table: &TableName| !matches!(today.table(Some(&table.database), &table.table), Lookup::Absent);
-        let Draft { source, dialect, .. } = &drafts[start];
+        let Analysis { source, dialect, .. } = &analyses[start];
         let tables = locked_tables(&source.sql, *dialect, source.database.as_deref()).into_iter().filter(is_known);
         let watches: Vec<WantedWatch> = tables.map(|table| WantedWatch::of_lock(table, from, until)).collect();
-        drafts[until - 1].backfill.watches.extend(watches);
+        analyses[until - 1].backfill.watches.extend(watches);
     }
 }
 
 /// Whether the server gives the locks back at this statement.
-fn unlocks(draft: &Draft) -> bool {
+fn unlocks(analysis: &Analysis) -> bool {
     let begins = || {
-        tokens(&draft.source.sql, draft.dialect)
+        tokens(&analysis.source.sql, analysis.dialect)
             .first()
-            .is_some_and(|word| word.is_any(&draft.source.sql, &["BEGIN", "START"]))
+            .is_some_and(|word| word.is_any(&analysis.source.sql, &["BEGIN", "START"]))
     };
-    matches!(draft.effect.kind, Kind::LockTables | Kind::UnlockTables)
-        || draft.effect.kind == Kind::Transaction && begins()
+    matches!(analysis.effect.kind, Kind::LockTables | Kind::UnlockTables)
+        || analysis.effect.kind == Kind::Transaction && begins()
 }
 
 /// Whether a write of a client between this statement and another one could matter. It does not for the rows of a dump, and the
 /// DISABLE KEYS around them.
-fn rests_on_lock(draft: &Draft) -> bool {
-    match draft.part {
-        Part::Rows => !draft.backfill.lists || draft.backfill.rows.as_ref().is_some_and(|rows| rows.needs_session),
-        Part::Change => !draft.switches_keys,
-        _ => draft.source.steps.iter().any(|step| !step.constant),
+fn rests_on_lock(analysis: &Analysis) -> bool {
+    match analysis.role {
+        StatementRole::Rows => {
+            !analysis.backfill.lists || analysis.backfill.rows.as_ref().is_some_and(|rows| rows.needs_session)
+        }
+        StatementRole::Change => !analysis.switches_keys,
+        _ => analysis.source.steps.iter().any(|step| !step.constant),
     }
 }
 

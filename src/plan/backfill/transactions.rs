@@ -3,9 +3,9 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
-use crate::dml::{Change, Name, Parts, Verb, parts};
+use crate::dml::{Change, Chunks, Name, Verb, parts};
 use crate::plan::facts::TableName;
-use crate::plan::{Draft, Level, Need, Part, Right, When};
+use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::sql::{Dialect, tokens};
 
 /// The transaction that the statements so far leave open.
@@ -21,17 +21,24 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     /// Follows a statement. `index` is its number.
-    pub(crate) fn follow(&mut self, tree: &Statement, text: &str, dialect: Dialect, part: &Part, index: usize) {
+    pub(crate) fn follow(
+        &mut self,
+        tree: &Statement,
+        text: &str,
+        dialect: Dialect,
+        part: &StatementRole,
+        index: usize,
+    ) {
         let begins = |words: &[&str]| tokens(text, dialect).first().is_some_and(|first| first.is_any(text, words));
         match (part, tree.kind, &tree.body) {
-            (Part::Rows, ..) if self.manual || self.begun.is_some() => drop(self.pending.get_or_insert(index)),
-            (Part::Change, ..) | (_, Kind::LockTables, _) => (self.begun, self.pending) = (None, None),
+            (StatementRole::Rows, ..) if self.manual || self.begun.is_some() => drop(self.pending.get_or_insert(index)),
+            (StatementRole::Change, ..) | (_, Kind::LockTables, _) => (self.begun, self.pending) = (None, None),
             (_, Kind::UnlockTables, _) if self.begun.is_none() => self.pending = None,
             (_, Kind::Transaction, _) if begins(&["BEGIN", "START"]) => {
                 (self.begun, self.pending) = (Some(index), None)
             }
             (_, Kind::Transaction, _) if begins(&["COMMIT"]) => (self.begun, self.pending) = (None, None),
-            (Part::LeftOut(_), _, Body::Set(assignments)) => {
+            (StatementRole::LeftOut(_), _, Body::Set(assignments)) => {
                 let is_off = |value: &str| {
                     ["0", "OFF", "FALSE"].iter().any(|off| value.trim_matches('\'').eq_ignore_ascii_case(off))
                 };
@@ -58,7 +65,7 @@ pub(crate) fn divided(
     dialect: Dialect,
     database: Option<&str>,
     catalog: &Catalog,
-) -> Result<Parts, String> {
+) -> Result<Chunks, String> {
     let (written, table) = &change.divisible.as_ref().map_err(ToString::to_string)?.by;
     if change.reads_its_own(database) {
         return Err("it reads the table that it changes".to_owned());
@@ -121,13 +128,13 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
 const TOGETHER: (usize, usize) = (200, 1 << 20);
 
 /// Numbers the transactions. Neighbours that change few rows share one, because each costs a look at all nodes.
-pub(crate) fn units(drafts: &mut [Draft]) {
-    let ends = |draft: &Draft| matches!(draft.part, Part::Change | Part::Foreign(_));
-    for session in drafts.split_mut(ends) {
+pub(crate) fn units(analyses: &mut [Analysis]) {
+    let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
+    for session in analyses.split_mut(ends) {
         let mut last = None;
-        for draft in session.iter_mut() {
-            let (index, few, length) = (draft.index, draft.backfill.few, draft.source.sql.len());
-            let Some(rows) = &mut draft.backfill.rows else { continue };
+        for analysis in session.iter_mut() {
+            let (index, few, length) = (analysis.index, analysis.backfill.few, analysis.source.sql.len());
+            let Some(rows) = &mut analysis.backfill.rows else { continue };
             let open = rows.transaction;
             let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
             if let Some(last) = last.take().filter(|last: &Unit| last.takes(&unit)) {

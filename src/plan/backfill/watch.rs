@@ -10,7 +10,7 @@ use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
-    Draft, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Replay, Situation, Strategy, Watch, seconds,
+    Analysis, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Replay, Situation, Strategy, Watch, seconds,
 };
 use crate::sql::quote_name;
 
@@ -40,12 +40,13 @@ enum Outcome {
     Refused(Reason),
 }
 
-/// Gives the statements the watches that these drafts want, or refuses a statement before which writes would be lost.
-pub(crate) fn watches(drafts: &[Draft], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
-    let all = drafts.iter().flat_map(|draft| draft.backfill.watches.iter().map(move |wanted| (draft, wanted)));
-    for (number, (draft, wanted)) in all.enumerate() {
+/// Gives the statements the watches that these analyses want, or refuses a statement before which writes would be lost.
+pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
+    let all =
+        analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
+    for (number, (analysis, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        let outcome = wanted.outcome(number, draft.new_trigger, within, situation);
+        let outcome = wanted.outcome(number, analysis.new_trigger, within, situation);
         let Some(statement) = within.last_mut().filter(|last| last.method != Method::Refuse) else { continue };
         match outcome {
             Outcome::Watched(watch, reason) => {

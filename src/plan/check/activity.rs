@@ -1,18 +1,18 @@
 //! Transactions on the tables concerned: TOI ends them with an error, RSU waits for them.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "activity",
     holds: "No long transaction uses the tables concerned.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// From this age on a transaction is worth a word. Seconds.
 const LONG: u64 = 10;
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let hidden = input.seen().filter_map(|(name, facts)| Some((name, facts.activity.as_ref().err()?)));
     notes.hidden("Session activity", hidden);
     for (name, facts) in input.seen() {

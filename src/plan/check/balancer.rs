@@ -1,19 +1,19 @@
 //! A roll needs a load balancer to drain: clients that stay on a node in RSU hang in COMMIT for the whole DDL
 //! (measured on 10.11.19).
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "balancer",
     holds: "A load balancer is configured, or none is needed.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// Accepting this code allows a roll without any load balancer.
 pub(crate) const NO_BALANCER: &str = "no-balancer";
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.rolls() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {
         notes.add(
             Verdict::Failed,

@@ -1,7 +1,7 @@
 //! A rolled statement gets one GTID in the binary logs of all nodes. Backups and replicas rest on that.
 
 use super::privileges::may;
-use super::{AHEAD, Check, CheckInput, Look, Notes, Stage, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Stage, Verdict};
 use crate::plan::Level;
 use crate::plan::facts::{NodeFacts, nodes_by, on_nodes};
 
@@ -9,7 +9,7 @@ pub(super) const CHECK: Check = Check {
     name: "binlog",
     holds: "Every binary log gets each statement once, under one GTID.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// Accepting this code lets a roll keep its statements out of the binary logs, where it may not choose their GTIDs.
@@ -27,7 +27,7 @@ fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
     })
 }
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let logging = || input.seen().filter(|(_, facts)| input.rolls() && facts.is_on("log_bin"));
     if let Some((verdict, why, remedy)) = logging().find_map(|(_, facts)| obstacle(facts)) {
         // Whoever only plans may have another account than the run.

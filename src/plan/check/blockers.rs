@@ -4,17 +4,17 @@
 //! Only the plugin `metadata_lock_info` names every holder. Without it most of them show by other signs; what would not
 //! show is said.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{Activity, NodeFacts};
 
 pub(super) const CHECK: Check = Check {
     name: "blockers",
     holds: "No session has a global lock or a lock on the tables concerned.",
     stages: ALWAYS,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     // In a roll only the node that changes waits for its own lock holders.
     let waits = |name: &str| input.leaving.is_none_or(|leaving| leaving == name);
     let asked = || input.seen().filter(|(name, _)| waits(name));

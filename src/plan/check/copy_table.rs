@@ -1,6 +1,6 @@
 //! A table that is copied: nothing else hangs on it that the copy would not have, and nothing of an earlier copy is left.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::method::guard_triggers::PASSED_BY;
 use crate::plan::{COPY_TOOL, TableCopy};
@@ -10,10 +10,10 @@ pub(super) const CHECK: Check = Check {
     name: "copy-table",
     holds: "No copied table has triggers, foreign keys or grants that its copy would lose.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.copies().next().is_some() {
         for (name, _) in input.seen().filter(|(_, facts)| facts.passes_triggers_by()) {
             notes.fail(name, format!("The copy would lose rows: {PASSED_BY}."), "");

@@ -1,19 +1,19 @@
 //! A table is copied by Percona Toolkit, which must be on the machine that this program runs on.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::COPY_TOOL;
 
 pub(super) const CHECK: Check = Check {
     name: "copy-tool",
     holds: "Percona Toolkit is here, or no table is copied.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// The release whose behaviour is known: what it leaves behind, and in which order it works.
 const KNOWN: &str = "3.2.1";
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.copies().next().is_none() {
         return;
     }

@@ -1,11 +1,11 @@
 //! Nobody else holds a node desynced: another operator, a backup, a dead run.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "desync", holds: "No node is desynced.", stages: ALWAYS, look: Look::Nodes(look) };
+    Check { name: "desync", holds: "No node is desynced.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in nodes.seen() {
         if facts.desync || facts.desync_count > 0 {
             notes.fail(

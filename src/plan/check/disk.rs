@@ -1,6 +1,6 @@
 //! A rebuild or a copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::ddl::Algorithm;
 use crate::plan::size;
 
@@ -8,13 +8,13 @@ pub(super) const CHECK: Check = Check {
     name: "disk",
     holds: "Every node has room for what the plan writes.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// Bytes that a serving node has: InnoDB itself writes more in minutes.
 const LITTLE: u64 = 100_000_000;
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.
     let largest = input

@@ -1,16 +1,16 @@
 //! The cluster is not struggling already: queues are short and flow control is quiet.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 use crate::plan::facts::{NodeFacts, NodeObservation};
 
 pub(super) const CHECK: Check = Check {
     name: "flow-control",
     holds: "Queues are short and flow control is quiet.",
     stages: ALWAYS,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in input.seen() {
         if is_paused(facts) {
             notes.fail(

@@ -1,11 +1,15 @@
 //! All nodes are members of one and the same cluster, and no node is configured twice.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
-pub(super) const CHECK: Check =
-    Check { name: "identity", holds: "All nodes are members of one cluster.", stages: ALWAYS, look: Look::Nodes(look) };
+pub(super) const CHECK: Check = Check {
+    name: "identity",
+    holds: "All nodes are members of one cluster.",
+    stages: ALWAYS,
+    inspect: Inspect::Nodes(inspect),
+};
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     let Some((first, reference)) = nodes.seen().next() else { return };
     for (name, facts) in nodes.seen() {
         if facts.cluster_uuid != reference.cluster_uuid {

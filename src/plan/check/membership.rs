@@ -1,16 +1,16 @@
 //! The configuration names every member: an unlisted node would keep the old schema in a roll, and nothing
 //! would compare it.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "membership",
     holds: "The configuration names every member of the cluster.",
     stages: ALWAYS,
-    look: Look::Nodes(look),
+    inspect: Inspect::Nodes(inspect),
 };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     let configured = nodes.all.len() as u64;
     let least = configured - u64::from(nodes.apart.is_some());
     let Some((first, reference)) = nodes.seen().next() else { return };

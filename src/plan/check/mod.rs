@@ -214,11 +214,11 @@ struct Check {
     /// What it says when it holds.
     holds: &'static str,
     stages: &'static [Stage],
-    look: Look,
+    inspect: Inspect,
 }
 
 /// What a check looks at.
-enum Look {
+enum Inspect {
     /// The nodes alone.
     Nodes(fn(&Nodes<'_>, &mut Notes<'_>)),
     /// The plan as well.
@@ -261,9 +261,9 @@ pub fn run(stage: Stage, input: &CheckInput<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in CHECKS.iter().filter(|check| check.stages.contains(&stage)) {
         let mut notes = Notes { check: check.name, stage, findings: &mut findings, quiet: true };
-        match check.look {
-            Look::Nodes(look) => look(&Nodes { all: input.nodes, apart: None }, &mut notes),
-            Look::Plan(look) => look(input, &mut notes),
+        match check.inspect {
+            Inspect::Nodes(inspect) => inspect(&Nodes { all: input.nodes, apart: None }, &mut notes),
+            Inspect::Plan(inspect) => inspect(input, &mut notes),
         }
         if notes.quiet {
             notes.add(Verdict::Passed, None, check.holds, "");
@@ -294,8 +294,8 @@ fn look_at(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in checks {
         let mut notes = Notes { check: check.name, stage: Stage::BeforeRun, findings: &mut findings, quiet: true };
-        if let Look::Nodes(look) = check.look {
-            look(&nodes, &mut notes);
+        if let Inspect::Nodes(inspect) = check.inspect {
+            inspect(&nodes, &mut notes);
         }
     }
     findings

@@ -1,15 +1,15 @@
 //! GLOBAL wsrep_OSU_method is TOI everywhere: left at RSU, every DDL of every new session stays on one node.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "osu-method",
     holds: "GLOBAL wsrep_OSU_method is TOI on every node.",
     stages: ALWAYS,
-    look: Look::Nodes(look),
+    inspect: Inspect::Nodes(inspect),
 };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in nodes.seen() {
         match facts.global("wsrep_osu_method") {
             Some(method) if method.eq_ignore_ascii_case("TOI") => {}

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::AfterDrainTimeout;
 
 pub(super) const CHECK: Check = Check {
     name: "pools",
     holds: "No idle connection is seen that a drain would close, or wait for in vain.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let policy = &input.plan.policy;
     let stays = match (policy.close_unused, policy.after_drain_timeout) {
         (Some(unused), _) => unused,

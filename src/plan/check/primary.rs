@@ -1,15 +1,15 @@
 //! Every node is in the primary component and takes queries.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "primary",
     holds: "Every node is in the primary component.",
     stages: ALWAYS,
-    look: Look::Nodes(look),
+    inspect: Inspect::Nodes(inspect),
 };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in nodes.seen() {
         if facts.cluster_status != "Primary" || !facts.connected || !facts.ready {
             notes.fail(

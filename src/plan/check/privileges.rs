@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Stage, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Stage, Verdict};
 use crate::ddl::ast::Kind;
 use crate::plan::accounts::is_read_only;
 use crate::plan::facts::{NodeFacts, TableName};
@@ -15,7 +15,7 @@ pub(super) const CHECK: Check = Check {
     name: "privileges",
     holds: "The account may do what the plan needs.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// What SUPER held before 11.0 (MDEV-29668), and what has had names of its own since 10.5.2 (`privilege.h`).
@@ -46,7 +46,7 @@ struct MissingGrants<'a> {
     unknown: BTreeSet<(usize, &'a str, &'a str)>,
 }
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let mut found = MissingGrants::default();
     for (name, facts) in input.seen() {
         if let Err(unseen) = &facts.privileges {
@@ -131,7 +131,7 @@ impl<'a> MissingGrants<'a> {
                 (None, None) => {}
             }
         }
-        if let Some(new) = &statement.new_column {
+        if let Some(new) = &statement.shadow_column {
             let table = Level::Table(new.table.clone());
             for privilege in ["SELECT", "TRIGGER", "UPDATE"] {
                 self.require(node, facts, privilege, &table, " The new column is filled beside the old one.");

@@ -1,6 +1,6 @@
 //! A roll takes one node out of rotation; if another one dies meanwhile, the rest must still be a majority by weight.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 use crate::plan::stays_primary;
 
 pub(crate) const QUORUM: &str = "quorum";
@@ -9,10 +9,10 @@ pub(super) const CHECK: Check = Check {
     name: QUORUM,
     holds: "The cluster keeps quorum with one node out of service.",
     stages: ALWAYS,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if !input.rolls() {
         return;
     }

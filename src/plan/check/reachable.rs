@@ -1,11 +1,11 @@
 //! Every configured node answers: a node that cannot be seen cannot be shown to agree with the others.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "reachable", holds: "Every node answers.", stages: ALWAYS, look: Look::Nodes(look) };
+    Check { name: "reachable", holds: "Every node answers.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for node in nodes.iter() {
         if let Err(unseen) = &node.facts {
             let advice =

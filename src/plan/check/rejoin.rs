@@ -1,17 +1,17 @@
 //! A node that restarts during a conversion window has lost `slave_type_conversions`. It applies what it has missed before anybody
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::Method;
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
     holds: "A node that restarts during the run can join again.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let rolled = input.plan.statements.iter().filter(|statement| statement.method == Method::Rsu);
     let is_set = |setting: &str| {
         let has = |there: &str| setting.split(',').all(|word| there.split(',').any(|one| one == word));

@@ -1,15 +1,15 @@
 //! Replicas that read a node's binary log get a rolled statement when their node has its turn.
 
-use super::{AHEAD, Check, CheckInput, Look, Notes};
+use super::{AHEAD, Check, CheckInput, Inspect, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "replicas",
     holds: "No replica reads the binary log of a node that is changed alone.",
     stages: AHEAD,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.copies().next().is_some() {
         copied(input, notes);
     }

@@ -1,11 +1,11 @@
 //! Rows cross between old and new schema only as whole rows: smaller row images make the rules of compatibility void.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "row-image", holds: "Write sets carry whole rows.", stages: ALWAYS, look: Look::Plan(look) };
+    Check { name: "row-image", holds: "Write sets carry whole rows.", stages: ALWAYS, inspect: Inspect::Plan(inspect) };
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if !input.rolls() {
         return;
     }

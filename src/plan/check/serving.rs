@@ -1,13 +1,13 @@
 //! Clients' writes have a node at any time. One that refuses clients, or that writes without replicating, is in somebody's hands.
 //! `read_only` on standbys is normal.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "serving",
     holds: "Every node accepts clients and replicates their writes.",
     stages: ALWAYS,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// Globals, what they must be, and what it means when they are not.
@@ -35,7 +35,7 @@ fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
 }
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     read_only(input, notes);
     for (name, facts) in input.seen() {
         for (global, wanted, means) in RULES {

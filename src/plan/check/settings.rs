@@ -2,14 +2,14 @@
 //! different things: `innodb_instant_alter_column_allowed=never` on one node was enough to lose a column there while
 //! the client was sent OK (measured on 10.11.19).
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes, Verdict};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{nodes_by, on_nodes};
 
 pub(super) const CHECK: Check = Check {
     name: "settings",
     holds: "Settings that change what DDL does are equal on all nodes.",
     stages: ALWAYS,
-    look: Look::Plan(look),
+    inspect: Inspect::Plan(inspect),
 };
 
 /// Must be equal, because they change which algorithm is taken or what comes out of a statement.
@@ -40,7 +40,7 @@ const EQUAL: &[&str] = &[
     "wsrep_mode",
 ];
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     for global in EQUAL {
         // A variable that no node has is no difference; one that only some have is one.
         let values = nodes_by(input.nodes, |facts| facts.global(global).unwrap_or("not there").to_owned());

@@ -1,11 +1,11 @@
 //! Every node is Synced; the one that is about to leave as well.
 
-use super::{ALWAYS, Check, Look, Nodes, Notes};
+use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "synced", holds: "Every node is Synced.", stages: ALWAYS, look: Look::Nodes(look) };
+    Check { name: "synced", holds: "Every node is Synced.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
 
-fn look(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
+fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     use crate::plan::facts::NodeState;
     for (name, facts) in nodes.seen() {
         if facts.state != NodeState::Synced {

@@ -253,20 +253,20 @@ fn without_plugin(facts: &mut NodeFacts) {
 #[test]
 fn what_does_not_show_without_the_plugin_is_said_and_what_shows_counts() {
     let plan = rolling_plan();
-    let look = |more: &dyn Fn(&mut NodeFacts)| {
+    let inspect = |more: &dyn Fn(&mut NodeFacts)| {
         said(Stage::BeforeRun, None, &plan, |facts| {
             without_plugin(facts);
             more(facts);
         })
     };
-    let found = look(&|_| {});
+    let found = inspect(&|_| {});
     let [(Verdict::Limited, text)] = &found[..] else { panic!("{found:?}") };
     assert!(text.starts_with("blockers: ") && text.contains("on n2:"), "{text}");
     assert!(text.contains("INSTALL SONAME 'metadata_lock_info'"), "{text}");
     // Whoever waits for a lock on a table concerned shows that somebody holds it.
     let waiting = |statement: &str| {
         let one = client(Some(statement), None, Some("Waiting for table metadata lock"));
-        look(&move |facts| facts.activity = Ok(vec![one.clone()]))
+        inspect(&move |facts| facts.activity = Ok(vec![one.clone()]))
     };
     assert_eq!(
         waiting("INSERT INTO t VALUES (1)").iter().filter(|(verdict, _)| *verdict == Verdict::Failed).count(),
@@ -274,12 +274,12 @@ fn what_does_not_show_without_the_plugin_is_said_and_what_shows_counts() {
     );
     assert!(waiting("INSERT INTO other VALUES (1)").iter().all(|(verdict, _)| *verdict == Verdict::Limited));
     // A table that is never seen at rest may be locked; another one does not matter.
-    assert_eq!(look(&|facts| facts.in_use = vec!["app.t".to_owned()]).len(), 2);
-    assert_eq!(look(&|facts| facts.in_use = vec!["app.other".to_owned()]).len(), 1);
+    assert_eq!(inspect(&|facts| facts.in_use = vec!["app.t".to_owned()]).len(), 2);
+    assert_eq!(inspect(&|facts| facts.in_use = vec!["app.other".to_owned()]).len(), 1);
     // A transaction between two statements does not show what it holds.
-    let idle = look(&|facts| facts.activity = Ok(vec![client(None, Some(60), None)]));
+    let idle = inspect(&|facts| facts.activity = Ok(vec![client(None, Some(60), None)]));
     assert!(idle.iter().any(|(_, text)| text.starts_with("activity: ")), "{idle:?}");
-    assert_eq!(look(&|facts| facts.activity = Ok(vec![client(None, Some(2), None)])).len(), 1);
+    assert_eq!(inspect(&|facts| facts.activity = Ok(vec![client(None, Some(2), None)])).len(), 1);
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! All nodes run the same server, provider and protocol: a mixed cluster is in the middle of an upgrade.
 
-use super::{ALWAYS, Check, CheckInput, Look, Notes};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 
-pub(super) const CHECK: Check =
-    Check { name: "versions", holds: "All nodes run the same versions.", stages: ALWAYS, look: Look::Plan(look) };
+pub(super) const CHECK: Check = Check {
+    name: "versions",
+    holds: "All nodes run the same versions.",
+    stages: ALWAYS,
+    inspect: Inspect::Plan(inspect),
+};
 
-fn look(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let Some((first, reference)) = input.seen().next() else { return };
     for (name, facts) in input.seen() {
         let pairs = [

@@ -3,7 +3,7 @@
 
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Judgement, Moves, Reason};
-use crate::plan::{COPY_TOOL, Draft, Override, Situation, Strategy, TableCopy};
+use crate::plan::{Analysis, COPY_TOOL, Override, Situation, Strategy, TableCopy};
 
 /// New members of an ENUM or SET may stand at the end.
 pub(crate) const APPEND_MEMBERS: &str = "append-members";
@@ -41,22 +41,25 @@ pub fn alternatives(
 }
 
 /// Why neither a shadow column nor a table copy runs a change of columns that is refused.
-pub(crate) fn why_not_online(draft: &Draft, situation: &Situation<'_>) -> Vec<Reason> {
-    if situation.wanted != Override::Auto || draft.methods.new_column.is_none() && draft.methods.no_shadow.is_none() {
+pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> Vec<Reason> {
+    if situation.wanted != Override::Auto
+        || analysis.methods.shadow_column.is_none() && analysis.methods.no_shadow.is_none()
+    {
         return Vec::new();
     }
-    let facts = draft.effect.tables.first().and_then(|table| situation.sizes.get(table));
+    let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
     let has_triggers = facts.is_some_and(|facts| !facts.triggers.is_empty());
     let mut found = Vec::new();
-    if situation.policy.allows(Strategy::NewColumn) {
+    if situation.policy.allows(Strategy::ShadowColumn) {
         let triggers = has_triggers.then(|| "the backfill would run the table's triggers for each row".to_owned());
-        let unguardable = situation.unguardable.get(&draft.index).map(|it| format!("it needs triggers. {}", it.text));
-        let why = draft.methods.no_shadow.clone().or(triggers).or(unguardable);
+        let unguardable =
+            situation.unguardable.get(&analysis.index).map(|it| format!("it needs triggers. {}", it.text));
+        let why = analysis.methods.no_shadow.clone().or(triggers).or(unguardable);
         let said = |why: String| format!("A shadow column will not do: {}.", why.trim_end_matches('.'));
         found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
     }
     if situation.policy.allows(Strategy::PtOsc) {
-        let why = match &draft.methods.copy {
+        let why = match &analysis.methods.copy {
             Some(Err(objections)) => Some(objections.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(" ")),
             _ if has_triggers => Some("The copy would not have the table's triggers.".to_owned()),
             _ if facts.is_some_and(|facts| !facts.referred_by.is_empty()) => {

@@ -39,7 +39,7 @@ pub struct Question<'a> {
     /// What the rows of today have against it.
     pub misfits: Option<&'a Reason>,
     /// New columns can do it, and the table has no triggers.
-    pub new_column: bool,
+    pub shadow_column: bool,
     /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
     pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
     /// Whether the tool is installed; `None` where it does not take the table as it is.
@@ -100,7 +100,7 @@ pub fn decide(question: &Question) -> Decision {
     let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
     let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
     let question = &Question {
-        new_column: question.new_column && declined.is_none(),
+        shadow_column: question.shadow_column && declined.is_none(),
         copy: question.copy.map(|copy| declined.as_ref().unwrap_or(copy)),
         ..*question
     };
@@ -308,8 +308,8 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         let guarded = rsu.guarded;
         return Decision { guarded, ..Decision::new(Method::Rsu, vec![toi.reason, rsu.reason]) };
     }
-    if question.new_column && question.policy.allows(Strategy::NewColumn) {
-        return Decision::new(Method::NewColumn, vec![toi.reason, rsu.reason, filled_beside()]);
+    if question.shadow_column && question.policy.allows(Strategy::ShadowColumn) {
+        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, filled_beside()]);
     }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
     if let (Some(Ok(copy)), Some(installed), true) =
@@ -464,7 +464,7 @@ mod tests {
             promises: &promises,
             unguardable: case.unguardable.as_ref(),
             misfits: case.misfits.as_ref(),
-            new_column: false,
+            shadow_column: false,
             copy: None,
             copies: None,
             toi: Estimate { stall_seconds: case.stall, ..Estimate::default() },

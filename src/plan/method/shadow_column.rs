@@ -3,14 +3,14 @@
 use super::pt_osc::{irregular_values, time_zone};
 use crate::ddl::ast::Statement;
 use crate::ddl::model::{Applied, Table};
-use crate::ddl::{Guard, NEW_COLUMN_PREFIX, NewColumns, ServerProfile, Shadowed, new_columns};
+use crate::ddl::{Guard, SHADOW_COLUMN_PREFIX, ServerProfile, ShadowColumns, Shadowed, shadow_columns};
 use crate::dml::{change, parts};
 use crate::plan::facts::TableName;
 use crate::plan::row_checks::rows_with;
-use crate::plan::{ColumnChange, LateCheck, TableGuards};
+use crate::plan::{LateCheck, ShadowColumn, TableGuards};
 use crate::sql::may_hold_secret;
 
-impl ColumnChange {
+impl ShadowColumn {
     /// What changes the columns of a statement so, or why shadow columns will not do, as a part of a sentence. `None` where the
     /// statement redefines no column. `session` holds the SET statements in force. `triggered`: the migration has made a trigger.
     pub fn of(
@@ -21,7 +21,7 @@ impl ColumnChange {
         profile: &ServerProfile,
         triggered: bool,
     ) -> Option<Result<Self, String>> {
-        let (found, before) = (new_columns(statement, applied, profile)?, applied.before.as_deref()?);
+        let (found, before) = (shadow_columns(statement, applied, profile)?, applied.before.as_deref()?);
         Some(if may_hold_secret(text) {
             Err("the statement may hold a secret, and its texts would be in the journal".to_owned())
         } else if triggered {
@@ -32,13 +32,13 @@ impl ColumnChange {
         })
     }
 
-    fn by(found: NewColumns, before: &Table, profile: &ServerProfile, zone: Option<String>) -> Result<Self, String> {
-        let NewColumns { columns, add, fill, stale, swap, drop } = found;
+    fn by(found: ShadowColumns, before: &Table, profile: &ServerProfile, zone: Option<String>) -> Result<Self, String> {
+        let ShadowColumns { columns, add, fill, stale, swap, drop } = found;
         let unread = || "its statements could not be read".to_owned();
         let table = TableName::new(before.database.as_deref().ok_or_else(unread)?, &before.name);
         let dialect = profile.settings.dialect;
         // Whatever it computes, the backfill writes hidden columns from the same row.
-        let shape = change(&format!("UPDATE {} SET {NEW_COLUMN_PREFIX}1 = NULL", table.quoted()), dialect);
+        let shape = change(&format!("UPDATE {} SET {SHADOW_COLUMN_PREFIX}1 = NULL", table.quoted()), dialect);
         let parts = parts(&shape.ok_or_else(unread)?, &fill, dialect, table.clone(), before)
             .map_err(|why| format!("the backfill cannot run in parts: {why}"))?;
         let in_step = |it: &Shadowed| -> Result<Guard, &str> {

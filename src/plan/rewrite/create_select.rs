@@ -1,7 +1,7 @@
 //! CREATE TABLE .. SELECT. Galera sends it as one write set, whatever its size, so it becomes an empty table and an INSERT.
 
 use crate::ddl::ast::{Body, CreateSource, CreateTable, Statement};
-use crate::ddl::{Alike, Reason};
+use crate::ddl::{DeterministicRewrite, Reason};
 use crate::sql::{Dialect, Span, Token, find_outside, tokens};
 
 /// The table and its query.
@@ -18,7 +18,7 @@ fn on_duplicates(text: &str, query: Span, dialect: Dialect) -> Option<Token> {
 }
 
 /// The two statements; `None` where the table has columns of its own, and the query gives other ones.
-pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<Alike> {
+pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<DeterministicRewrite> {
     /// No LIMIT may follow these.
     const ENDS: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
     let (create, query) = filled(tree)?;
@@ -33,7 +33,7 @@ pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Op
         None => (query.start, "INSERT"),
     };
     let (head, table) = (&text[..head as usize], create.table.span().of(text));
-    Some(Alike {
+    Some(DeterministicRewrite {
         statements: vec![format!("{head}{asked} LIMIT 0"), format!("{verb} INTO {table} {asked}")],
         updates: false,
     })

@@ -5,54 +5,56 @@ use std::collections::BTreeMap;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, Verdict};
 use crate::migration::Unreadable;
-use crate::plan::analyze::analysis::Apart;
+use crate::plan::analyze::analysis::Replacements;
 use crate::plan::analyze::temporary_tables;
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Draft, Drafter, Drafts};
+use crate::plan::{Analyses, Analysis, Analyzer};
 
-impl Drafter<'_> {
+impl Analyzer<'_> {
     /// Reads the texts with `instead` in the place of some statements, and with what gives all nodes the same rows in the place of
     /// others. `instead` has both afterwards. `sizes` is what the nodes say of the tables.
     ///
     /// # Errors
-    /// As [`Drafter::draft`].
-    pub(crate) fn draft_alike(
+    /// As [`Analyzer::analyze`].
+    pub(crate) fn analyze_deterministic(
         &self,
         catalog: &mut Catalog,
         sizes: &BTreeMap<TableName, TableFacts>,
-        instead: &mut Apart,
-    ) -> Result<Drafts, Unreadable> {
+        instead: &mut Replacements,
+    ) -> Result<Analyses, Unreadable> {
         let fresh = catalog.clone();
-        let mut whole = self.draft(catalog, instead)?;
+        let mut whole = self.analyze(catalog, instead)?;
         let lasting = temporary_tables::instead(&whole.statements, &fresh);
         if !lasting.is_empty() {
             instead.extend(lasting);
             *catalog = fresh.clone();
-            whole = self.draft(catalog, instead)?;
+            whole = self.analyze(catalog, instead)?;
         }
-        let alone = whole.statements.iter().filter(|draft| draft.part_of.of == 1 && draft.fits());
-        let alone = alone.filter(|draft| !runs_triggers(draft, sizes));
-        let found: Apart =
-            alone.filter_map(|draft| Some((draft.part_of.written, draft.methods.alike.clone()?.statements))).collect();
+        let alone = whole.statements.iter().filter(|analysis| analysis.part_of.of == 1 && analysis.fits());
+        let alone = alone.filter(|analysis| !runs_triggers(analysis, sizes));
+        let found: Replacements = alone
+            .filter_map(|analysis| Some((analysis.part_of.written, analysis.methods.deterministic.clone()?.statements)))
+            .collect();
         if found.is_empty() {
             return Ok(whole);
         }
         let mut all = instead.clone();
         all.extend(found.clone());
         let mut after = fresh.clone();
-        let parts = self.draft(&mut after, &all)?;
-        let fails = |draft: &&Draft| {
-            let ours = found.contains_key(&draft.part_of.written);
+        let parts = self.analyze(&mut after, &all)?;
+        let fails = |analysis: &&Analysis| {
+            let ours = found.contains_key(&analysis.part_of.written);
             // What needs a zone of its own can still roll.
             let stays = |why: &Reason| {
-                why.code != OWN_TIME_ZONE || draft.methods.rolling.compatibility.verdict == Verdict::Unsafe
+                why.code != OWN_TIME_ZONE || analysis.methods.rolling.compatibility.verdict == Verdict::Unsafe
             };
-            ours && (!draft.fits()
-                || draft.methods.stays_here.as_ref().is_some_and(stays)
-                || !ends_alike(draft, &after, catalog))
+            ours && (!analysis.fits()
+                || analysis.methods.stays_here.as_ref().is_some_and(stays)
+                || !ends_alike(analysis, &after, catalog))
         };
-        let failed: Vec<usize> = parts.statements.iter().filter(fails).map(|draft| draft.part_of.written).collect();
+        let failed: Vec<usize> =
+            parts.statements.iter().filter(fails).map(|analysis| analysis.part_of.written).collect();
         all.retain(|written, _| !failed.contains(written));
         *instead = all;
         if failed.is_empty() {
@@ -60,19 +62,20 @@ impl Drafter<'_> {
             return Ok(parts);
         }
         *catalog = fresh;
-        self.draft(catalog, instead)
+        self.analyze(catalog, instead)
     }
 }
 
 /// Whether what stands for a statement would run triggers, which ALTER TABLE does not.
-pub(crate) fn runs_triggers(draft: &Draft, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
-    draft.methods.alike.as_ref().is_some_and(|alike| alike.updates) && draft.has_triggers(sizes)
+pub(crate) fn runs_triggers(analysis: &Analysis, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
+    analysis.methods.deterministic.as_ref().is_some_and(|deterministic| deterministic.updates)
+        && analysis.has_triggers(sizes)
 }
 
 /// Whether the table of a statement is the same in the end, whichever way was taken.
-pub(crate) fn ends_alike(draft: &Draft, parts: &Catalog, whole: &Catalog) -> bool {
+pub(crate) fn ends_alike(analysis: &Analysis, parts: &Catalog, whole: &Catalog) -> bool {
     let end = |catalog: &Catalog| {
-        let name = draft.effect.tables.first()?;
+        let name = analysis.effect.tables.first()?;
         catalog.table(Some(&name.database), &name.table).table().cloned()
     };
     match (end(parts), end(whole)) {
@@ -97,11 +100,11 @@ mod tests {
         );
         let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
-        let mut apart = Apart::new();
-        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-        let drafts = drafter.draft_alike(&mut catalog, &BTreeMap::new(), &mut apart).unwrap();
-        assert!(apart.is_empty() || drafts.statements.iter().all(|draft| draft.methods.stays_here.is_none()));
-        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
+        let mut apart = Replacements::new();
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let analyses = analyzer.analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut apart).unwrap();
+        assert!(apart.is_empty() || analyses.statements.iter().all(|analysis| analysis.methods.stays_here.is_none()));
+        analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()
     }
 
     #[test]
@@ -131,12 +134,16 @@ mod tests {
         );
         let mut run = |sql: &str| {
             let texts = [Text::new("-e", sql.to_owned())];
-            let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-            let drafts = drafter.draft_alike(&mut catalog.clone(), &BTreeMap::new(), &mut Apart::new());
-            let drafts = drafts.unwrap().statements;
-            assert!(drafts.iter().all(|draft| draft.methods.stays_here.is_none() && draft.fits()), "{drafts:#?}");
+            let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let analyses =
+                analyzer.analyze_deterministic(&mut catalog.clone(), &BTreeMap::new(), &mut Replacements::new());
+            let analyses = analyses.unwrap().statements;
+            assert!(
+                analyses.iter().all(|analysis| analysis.methods.stays_here.is_none() && analysis.fits()),
+                "{analyses:#?}"
+            );
             catalog.default_database = None;
-            drafts.into_iter().map(|draft| draft.source.sql).collect::<Vec<_>>()
+            analyses.into_iter().map(|analysis| analysis.source.sql).collect::<Vec<_>>()
         };
         assert_eq!(
             run("CREATE TEMPORARY TABLE a ENGINE=MEMORY AS SELECT id FROM t; DROP TEMPORARY TABLE a;"),

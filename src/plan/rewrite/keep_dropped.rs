@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Table};
 use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse, release};
-use crate::plan::analyze::analysis::Apart;
+use crate::plan::analyze::analysis::Replacements;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Draft, Keeps};
+use crate::plan::{Analysis, Keeps};
 use crate::sql::{Dialect, quote_name, spliced};
 
 impl Keeps {
@@ -41,7 +41,7 @@ impl Keeps {
 #[derive(Clone, Debug, Default)]
 pub struct Keeping {
     /// By the number of the statement in the texts: what runs in its place.
-    pub instead: Apart,
+    pub instead: Replacements,
     /// By the same number: why something is not kept.
     pub why_not: BTreeMap<usize, String>,
 }
@@ -53,17 +53,17 @@ impl Keeping {
         self.why_not.insert(written, why);
     }
 
-    /// Says of drafts that were made with it why they destroy data all the same.
-    pub(crate) fn explain(&self, drafts: &mut [Draft]) {
-        for draft in drafts.iter_mut().filter(|draft| !draft.data.destroys.is_empty()) {
-            draft.data.not_kept = self.why_not.get(&draft.part_of.written).cloned();
+    /// Says of analyses that were made with it why they destroy data all the same.
+    pub(crate) fn explain(&self, analyses: &mut [Analysis]) {
+        for analysis in analyses.iter_mut().filter(|analysis| !analysis.data.destroys.is_empty()) {
+            analysis.data.not_kept = self.why_not.get(&analysis.part_of.written).cloned();
         }
     }
 }
 
-/// Finds what can be kept of what the drafts drop, judging by the tables. `before` is what is known of them before the first
+/// Finds what can be kept of what the analyses drop, judging by the tables. `before` is what is known of them before the first
 /// statement, `facts` what the nodes say.
-pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, TableFacts>, term: Term) -> Keeping {
+pub fn keep(analyses: &[Analysis], before: &Catalog, facts: &BTreeMap<TableName, TableFacts>, term: Term) -> Keeping {
     let dialect = before.settings.dialect;
     let mut keeper = Keeper {
         catalog: before.clone(),
@@ -75,15 +75,16 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
         triggered: BTreeSet::new(),
     };
     let mut keeping = Keeping::default();
-    for draft in drafts.iter().filter(|draft| draft.is_valid_change()) {
-        let tree = parse(&draft.source.sql, dialect);
-        if !draft.data.destroys.is_empty() {
+    for analysis in analyses.iter().filter(|analysis| analysis.is_valid_change()) {
+        let tree = parse(&analysis.source.sql, dialect);
+        if !analysis.data.destroys.is_empty() {
             let mut why = Vec::new();
             let texts = match &tree.body {
-                Body::AlterTable(_) => keeper.columns(draft, &tree, &mut why),
-                Body::Drop(_) if tree.kind == Kind::DropTable => keeper.tables(draft, &tree, &mut why),
+                Body::AlterTable(_) => keeper.columns(analysis, &tree, &mut why),
+                Body::Drop(_) if tree.kind == Kind::DropTable => keeper.tables(analysis, &tree, &mut why),
                 _ => {
-                    let lost = |lost: fn(&Lost) -> bool| draft.data.destroys.iter().any(|(loss, _)| lost(&loss.lost));
+                    let lost =
+                        |lost: fn(&Lost) -> bool| analysis.data.destroys.iter().any(|(loss, _)| lost(&loss.lost));
                     if lost(|lost| matches!(lost, Lost::Database)) {
                         why.push("a database goes with everything in it, also with what was kept there.".to_owned());
                     } else if lost(|lost| matches!(lost, Lost::Table { .. } | Lost::Rows)) {
@@ -92,16 +93,16 @@ pub fn keep(drafts: &[Draft], before: &Catalog, facts: &BTreeMap<TableName, Tabl
                     None
                 }
             };
-            let written = draft.part_of.written;
+            let written = analysis.part_of.written;
             keeping.instead.extend(texts.map(|texts| (written, texts)));
             if !why.is_empty() {
                 keeping.why_not.insert(written, why.join(" "));
             }
         }
         if tree.kind == Kind::CreateTrigger {
-            keeper.triggered.extend(draft.mentions.iter().cloned());
+            keeper.triggered.extend(analysis.mentions.iter().cloned());
         }
-        keeper.catalog.apply(&tree, &draft.source.sql, draft.source.database.as_deref());
+        keeper.catalog.apply(&tree, &analysis.source.sql, analysis.source.database.as_deref());
     }
     keeping
 }
@@ -120,10 +121,10 @@ struct Keeper<'a> {
 
 impl Keeper<'_> {
     /// The statement with clauses that keep in the place of those that drop.
-    fn columns(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+    fn columns(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::AlterTable(alter) = &tree.body else { return None };
         let table =
-            self.catalog.table(alter.table.database_or(draft.source.database.as_deref()), &alter.table.name.value);
+            self.catalog.table(alter.table.database_or(analysis.source.database.as_deref()), &alter.table.name.value);
         let Some(table) = table.table().cloned() else {
             why.push("the definition of the table is not known.".to_owned());
             return None;
@@ -131,7 +132,7 @@ impl Keeper<'_> {
         let (mut edits, mut kept) = (Vec::new(), Vec::new());
         for clause in &alter.clauses {
             let Operation::DropColumn { name, .. } = &clause.operation else { continue };
-            let is_lost = draft.data.destroys.iter().any(|(loss, _)| match &loss.lost {
+            let is_lost = analysis.data.destroys.iter().any(|(loss, _)| match &loss.lost {
                 Lost::Column { column, .. } => *column == name.value,
                 _ => false,
             });
@@ -155,7 +156,7 @@ impl Keeper<'_> {
         if edits.is_empty() {
             return None;
         }
-        let sql = self.as_after_drop(draft, &table, edits, &kept);
+        let sql = self.as_after_drop(analysis, &table, edits, &kept);
         if sql.is_none() {
             why.push("the table's indexes and checks would not be those that the drop leaves.".to_owned());
         }
@@ -166,19 +167,19 @@ impl Keeper<'_> {
     /// same table as the drop but for the kept columns.
     fn as_after_drop(
         &self,
-        draft: &Draft,
+        analysis: &Analysis,
         table: &Arc<Table>,
         mut edits: Vec<(Range<usize>, String)>,
         kept: &[&Column],
     ) -> Option<String> {
         let run = |table: &Arc<Table>, sql: &str| {
             let mut catalog = Catalog::of(Arc::clone(table), self.catalog.settings.clone());
-            catalog.apply(&parse(sql, self.dialect), sql, draft.source.database.as_deref()).after
+            catalog.apply(&parse(sql, self.dialect), sql, analysis.source.database.as_deref()).after
         };
-        let dropped = run(table, &draft.source.sql)?;
-        let more = release(&*run(table, &spliced(&draft.source.sql, edits.clone()))?, &dropped, kept);
+        let dropped = run(table, &analysis.source.sql)?;
+        let more = release(&*run(table, &spliced(&analysis.source.sql, edits.clone()))?, &dropped, kept);
         edits.last_mut()?.1.extend(more.iter().map(|clause| format!(", {clause}")));
-        let sql = spliced(&draft.source.sql, edits);
+        let sql = spliced(&analysis.source.sql, edits);
         let after = run(table, &sql)?;
         let hidden =
             kept.iter().map(|column| Some(format!("DROP {}", quote_name(&after.column_by_id(column.id)?.name))));
@@ -188,14 +189,14 @@ impl Keeper<'_> {
     }
 
     /// A statement for each table that is kept, and one that drops the others.
-    fn tables(&mut self, draft: &Draft, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+    fn tables(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::Drop(drop) = &tree.body else { return None };
-        let database = draft.source.database.as_deref();
+        let database = analysis.source.database.as_deref();
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
         self.gone.extend(drop.names.iter().filter_map(named));
         let (mut keeps, mut drops) = (Vec::new(), Vec::new());
         for name in drop.names.iter().filter_map(named) {
-            let lost = draft.data.destroys.iter().find(|(loss, _)| {
+            let lost = analysis.data.destroys.iter().find(|(loss, _)| {
                 loss.database.as_ref() == Some(&name.database) && loss.table.as_ref() == Some(&name.table)
             });
             // What the nodes say is about the table by its name of today.

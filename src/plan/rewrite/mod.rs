@@ -5,29 +5,29 @@ pub(crate) mod deterministic;
 pub(crate) mod keep_dropped;
 pub(crate) mod split_alter;
 
-use super::{Drafter, Drafts, Keeping, Situation};
+use super::{Analyses, Analyzer, Keeping, Situation};
 use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 
-impl Drafter<'_> {
+impl Analyzer<'_> {
     /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, and what is too
     /// expensive as a whole is split. `catalog` follows the statements. `situation` is what is known before the rows are asked.
     ///
     /// # Errors
-    /// As [`Drafter::draft`].
+    /// As [`Analyzer::analyze`].
     pub(crate) fn rewritten(
         &self,
         catalog: &mut Catalog,
         situation: &Situation<'_>,
         kept: &Keeping,
-    ) -> Result<Drafts, Unreadable> {
+    ) -> Result<Analyses, Unreadable> {
         let before = catalog.clone();
         let mut replacements = kept.instead.clone();
-        let mut drafts = self.draft_alike(catalog, situation.sizes, &mut replacements)?;
-        if let Some(split) = self.split(&drafts, (&before, catalog), situation, &replacements)? {
-            (drafts, *catalog) = split;
+        let mut analyses = self.analyze_deterministic(catalog, situation.sizes, &mut replacements)?;
+        if let Some(split) = self.split(&analyses, (&before, catalog), situation, &replacements)? {
+            (analyses, *catalog) = split;
         }
-        kept.explain(&mut drafts.statements);
-        Ok(drafts)
+        kept.explain(&mut analyses.statements);
+        Ok(analyses)
     }
 }

@@ -6,68 +6,71 @@ use super::deterministic::ends_alike;
 use crate::ddl::Preparation;
 use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
-use crate::plan::analyze::analysis::Apart;
+use crate::plan::analyze::analysis::Replacements;
 use crate::plan::method::rejected_writes::WRITES_REJECTED;
-use crate::plan::{Draft, Drafter, Drafts, Method, Override, Part, PartOf, Situation, Strategy, build};
+use crate::plan::{Analyses, Analysis, Analyzer, Method, Override, PartOf, Situation, StatementRole, Strategy, build};
 
-impl Drafter<'_> {
+impl Analyzer<'_> {
     /// Splits the statements of `whole` that do not fit into the longest stall of the policy, where each part has a method. Gives
     /// them with the tables that they leave. `kept` are the replacements so far, and the catalogs those before and after `whole`.
     ///
     /// # Errors
-    /// As [`Drafter::draft`].
+    /// As [`Analyzer::analyze`].
     pub(crate) fn split(
         &self,
-        whole: &Drafts,
+        whole: &Analyses,
         (fresh, catalog): (&Catalog, &Catalog),
         situation: &Situation<'_>,
-        kept: &Apart,
-    ) -> Result<Option<(Drafts, Catalog)>, Unreadable> {
+        kept: &Replacements,
+    ) -> Result<Option<(Analyses, Catalog)>, Unreadable> {
         if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
             return Ok(None);
         }
         // Whether the application minds the guards is found out later, and said of the parts.
         let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
         let situation = &Situation { accepted: &accepted, ..*situation };
-        let mut apart = kept.clone();
-        apart.extend(cheaper(&whole.statements, situation));
+        let mut replacements = kept.clone();
+        replacements.extend(cheaper(&whole.statements, situation));
         // Those that are as they were written, whatever that means.
         let mut given_up = BTreeSet::new();
         // Whether that changes anything.
-        let as_it_was = |apart: &mut Apart, written: usize| match kept.get(&written) {
-            Some(texts) => apart.insert(written, texts.clone()).as_ref() != Some(texts),
-            None => apart.remove(&written).is_some(),
+        let as_it_was = |replacements: &mut Replacements, written: usize| match kept.get(&written) {
+            Some(texts) => replacements.insert(written, texts.clone()).as_ref() != Some(texts),
+            None => replacements.remove(&written).is_some(),
         };
         for _ in 0..ROUNDS {
             let mut after = fresh.clone();
-            let parts = self.draft(&mut after, &apart)?;
+            let parts = self.analyze(&mut after, &replacements)?;
             let plan = build(parts.statements.clone(), situation);
             let mut settled = true;
             // From the last part on, so that the places of those before it stay.
-            for (draft, planned) in parts.statements.iter().zip(&plan.statements).rev() {
-                let PartOf { written, number, .. } = draft.part_of;
-                if planned.method != Method::Refuse || draft.part != Part::Change || given_up.contains(&written) {
+            for (analysis, planned) in parts.statements.iter().zip(&plan.statements).rev() {
+                let PartOf { written, number, .. } = analysis.part_of;
+                if planned.method != Method::Refuse
+                    || analysis.role != StatementRole::Change
+                    || given_up.contains(&written)
+                {
                     continue;
                 }
                 if let Some(Preparation { first, then, last }) =
-                    draft.methods.preparation.as_ref().filter(|_| draft.fits())
+                    analysis.methods.preparation.as_ref().filter(|_| analysis.fits())
                 {
-                    let texts = apart.entry(written).or_insert_with(|| vec![draft.source.sql.clone()]);
+                    let texts = replacements.entry(written).or_insert_with(|| vec![analysis.source.sql.clone()]);
                     let prepared = [first.clone(), then.clone()].into_iter().chain(last.clone());
                     texts.splice(number - 1..number, prepared);
                     settled = false;
                 } else {
                     given_up.insert(written);
-                    settled &= !as_it_was(&mut apart, written);
+                    settled &= !as_it_was(&mut replacements, written);
                 }
             }
-            let differs = |draft: &&Draft| {
-                let PartOf { written, of, .. } = draft.part_of;
-                of > 1 && apart.get(&written) != kept.get(&written) && !ends_alike(draft, &after, catalog)
+            let differs = |analysis: &&Analysis| {
+                let PartOf { written, of, .. } = analysis.part_of;
+                of > 1 && replacements.get(&written) != kept.get(&written) && !ends_alike(analysis, &after, catalog)
             };
-            if let Some(draft) = parts.statements.iter().find(differs).filter(|_| settled) {
-                given_up.insert(draft.part_of.written);
-                as_it_was(&mut apart, draft.part_of.written);
+            if let Some(analysis) = parts.statements.iter().find(differs).filter(|_| settled) {
+                given_up.insert(analysis.part_of.written);
+                as_it_was(&mut replacements, analysis.part_of.written);
             } else if settled {
                 return Ok(Some((parts, after)));
             }
@@ -80,13 +83,13 @@ impl Drafter<'_> {
 const ROUNDS: usize = 8;
 
 /// The statements that would not go by TOI as they stand, and are cheaper in parts.
-fn cheaper(drafts: &[Draft], situation: &Situation<'_>) -> Apart {
-    let plan = build(drafts.to_vec(), situation);
-    let expensive = drafts
+fn cheaper(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
+    let plan = build(analyses.to_vec(), situation);
+    let expensive = analyses
         .iter()
         .zip(plan.statements)
-        .filter(|(draft, planned)| planned.method != Method::Toi && draft.part_of.of == 1);
-    let parts = expensive.filter_map(|(draft, planned)| Some((draft.part_of.written, planned.split?)));
+        .filter(|(analysis, planned)| planned.method != Method::Toi && analysis.part_of.of == 1);
+    let parts = expensive.filter_map(|(analysis, planned)| Some((analysis.part_of.written, planned.split?)));
     parts.map(|(written, split)| (written, split.statements.into_iter().map(|part| part.sql).collect())).collect()
 }
 
@@ -128,10 +131,10 @@ mod tests {
             ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
         };
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
-        let drafter = Drafter { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
-        let drafts = drafter.rewritten(&mut catalog, &situation, &Keeping::default());
-        let drafts = drafts.unwrap();
-        drafts.statements.into_iter().map(|draft| draft.source.sql).collect()
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default());
+        let analyses = analyses.unwrap();
+        analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()
     }
 
     #[test]

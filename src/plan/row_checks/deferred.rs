@@ -6,21 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ddl::Lost;
 use crate::ddl::ast::Kind;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Draft, Part, beyond_reading};
+use crate::plan::{Analysis, StatementRole, beyond_reading};
 use crate::sql::tokens;
 
-/// Leaves to the run what the drafts ask of tables that statements before them write, and what today's rows cannot show.
-pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName, TableFacts>) {
+/// Leaves to the run what the analyses ask of tables that statements before them write, and what today's rows cannot show.
+pub(crate) fn defer_row_checks(analyses: &mut [Analysis], facts: &BTreeMap<TableName, TableFacts>) {
     let mut written = Written::default();
-    for draft in drafts {
-        if draft.is_valid_change() {
-            let met = &mut draft.data.rows_met;
+    for analysis in analyses {
+        if analysis.is_valid_change() {
+            let met = &mut analysis.data.rows_met;
             let is_written = met.reads.iter().any(|table| written.holds(table, facts));
             if is_written && !written.leaves_alone(&met.reads, &met.redefined) {
                 met.today = None;
             }
             let mut late = if is_written { met.questions.clone() } else { Vec::new() };
-            draft.data.data_checks.retain(|check| {
+            analysis.data.data_checks.retain(|check| {
                 let then = met.questions.iter().filter(|then| then.what == check.what);
                 if is_written {
                     // What not even the run can ask stays an obstacle.
@@ -31,12 +31,12 @@ pub(crate) fn defer_row_checks(drafts: &mut [Draft], facts: &BTreeMap<TableName,
                 late.len() == count
             });
             for check in late {
-                if !draft.data.late_checks.contains(&check) {
-                    draft.data.late_checks.push(check);
+                if !analysis.data.late_checks.contains(&check) {
+                    analysis.data.late_checks.push(check);
                 }
             }
         }
-        written.follow(draft, facts);
+        written.follow(analysis, facts);
     }
 }
 
@@ -75,49 +75,50 @@ impl Written {
             && !columns.iter().any(|column| self.updated_names.contains(column))
     }
 
-    fn follow(&mut self, draft: &Draft, facts: &BTreeMap<TableName, TableFacts>) {
-        match draft.part {
-            Part::Rows => {
+    fn follow(&mut self, analysis: &Analysis, facts: &BTreeMap<TableName, TableFacts>) {
+        match analysis.role {
+            StatementRole::Rows => {
                 // Its names are unknown where it could not be read.
-                self.any |= draft.effect.names.is_empty() || draft.effect.kind == Kind::Call || calls(draft);
+                self.any |= analysis.effect.names.is_empty() || analysis.effect.kind == Kind::Call || calls(analysis);
                 // A list of rows may be a whole dump, and is no UPDATE.
-                let sql = if draft.backfill.lists { "" } else { &draft.source.sql };
-                let words = tokens(sql, draft.dialect);
+                let sql = if analysis.backfill.lists { "" } else { &analysis.source.sql };
+                let words = tokens(sql, analysis.dialect);
                 let is_update = words.first().is_some_and(|verb| verb.is_word(sql, "UPDATE"));
                 let names = words.iter().filter(|word| is_update && word.is_name());
-                self.updated_names.extend(names.map(|name| name.unquoted(sql, draft.dialect).to_lowercase()));
-                for table in &draft.effect.names {
+                self.updated_names.extend(names.map(|name| name.unquoted(sql, analysis.dialect).to_lowercase()));
+                for table in &analysis.effect.names {
                     self.write(table, is_update, facts);
                 }
             }
-            Part::Session => self.any |= calls(draft),
-            Part::Change => self.change(draft),
+            StatementRole::Session => self.any |= calls(analysis),
+            StatementRole::Change => self.change(analysis),
             _ => {}
         }
     }
 
-    fn change(&mut self, draft: &Draft) {
-        let names = || draft.effect.names.iter().map(key);
-        let loses_rows = draft.judgement.destroys.iter().any(|loss| {
+    fn change(&mut self, analysis: &Analysis) {
+        let names = || analysis.effect.names.iter().map(key);
+        let loses_rows = analysis.judgement.destroys.iter().any(|loss| {
             matches!(
                 loss.lost,
                 Lost::Rows | Lost::Partitions { .. } | Lost::Misfits | Lost::Values { .. } | Lost::Unknown
             )
         });
         // Rows go with a table to its new name.
-        let moves = draft.effect.names.len() > 1 && matches!(draft.effect.kind, Kind::RenameTable | Kind::AlterTable);
+        let moves =
+            analysis.effect.names.len() > 1 && matches!(analysis.effect.kind, Kind::RenameTable | Kind::AlterTable);
         if loses_rows
-            || draft.backfill.filled
-            || draft.data.rows_met.converts
+            || analysis.backfill.filled
+            || analysis.data.rows_met.converts
             || moves && names().any(|name| self.tables.contains(&name))
         {
             self.tables.extend(names());
             self.not_only_updated.extend(names());
         }
-        if moves || matches!(draft.effect.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
+        if moves || matches!(analysis.effect.kind, Kind::CreateTrigger | Kind::CreateView | Kind::AlterView) {
             self.rewired.extend(names());
         }
-        if let Some(table) = &draft.after {
+        if let Some(table) = &analysis.after {
             let parents = table.foreign_keys.iter().filter(|key| key.cascades()).filter_map(|key| {
                 let database = key.parent_database.as_ref().or(table.database.as_ref())?;
                 Some(TableName::new(database, &key.parent_table))
@@ -144,8 +145,8 @@ impl Written {
 }
 
 /// Whether a statement may call a stored function.
-fn calls(draft: &Draft) -> bool {
-    beyond_reading(&draft.source.sql, draft.dialect).is_some()
+fn calls(analysis: &Analysis) -> bool {
+    beyond_reading(&analysis.source.sql, analysis.dialect).is_some()
 }
 
 #[cfg(test)]
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
     use crate::ddl::model::Catalog;
-    use crate::plan::analyze::texts::drafted;
+    use crate::plan::analyze::texts::analyzed;
 
     const DUMP: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9)); CREATE TABLE p (id INT PRIMARY KEY); \
         CREATE TABLE watched (id INT PRIMARY KEY); CREATE TABLE other (id INT PRIMARY KEY);";
@@ -162,7 +163,7 @@ mod tests {
     fn asked(statements: &str) -> (usize, usize) {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
-        let mut drafts = drafted(statements, "app", &mut catalog, &profile);
+        let mut analyses = analyzed(statements, "app", &mut catalog, &profile);
         let name = |table: &str| TableName::new("app", table);
         let facts = BTreeMap::from([
             (name("t"), TableFacts { refers_to: vec![name("p")], ..TableFacts::default() }),
@@ -170,8 +171,8 @@ mod tests {
             (name("watched"), TableFacts { triggers: vec!["w".to_owned()], ..TableFacts::default() }),
             (name("other"), TableFacts::default()),
         ]);
-        defer_row_checks(&mut drafts, &facts);
-        let last = drafts.pop().unwrap();
+        defer_row_checks(&mut analyses, &facts);
+        let last = analyses.pop().unwrap();
         (last.data.data_checks.len(), last.data.late_checks.len())
     }
 

@@ -1,7 +1,7 @@
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::plan::DataCheck;
-use crate::plan::analyze::texts::drafted;
+use crate::plan::analyze::texts::analyzed;
 
 const DUMP: &str = "CREATE TABLE t (id INT NOT NULL, a INT, b VARCHAR(20), d DECIMAL(10,2), PRIMARY KEY (id), \
     UNIQUE KEY ub (b(5))) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci; \
@@ -11,7 +11,7 @@ const DUMP: &str = "CREATE TABLE t (id INT NOT NULL, a INT, b VARCHAR(20), d DEC
 fn questions(statements: &str) -> Vec<DataCheck> {
     let profile = ServerProfile::of("10.11.19".parse().unwrap());
     let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
-    drafted(statements, "app", &mut catalog, &profile).pop().unwrap().data.data_checks
+    analyzed(statements, "app", &mut catalog, &profile).pop().unwrap().data.data_checks
 }
 
 /// What the last of these statements asks, by code, with `?` where the question cannot be put.
@@ -240,8 +240,8 @@ fn wide_characters_make_members_unreadable() {
     ] {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(table, profile.settings.clone());
-        let drafts = drafted(format!("ALTER TABLE e {clause}"), "app", &mut catalog, &profile);
-        let codes: Vec<&str> = drafts[0].data.data_checks.iter().map(|check| check.code).collect();
+        let analyses = analyzed(format!("ALTER TABLE e {clause}"), "app", &mut catalog, &profile);
+        let codes: Vec<&str> = analyses[0].data.data_checks.iter().map(|check| check.code).collect();
         assert_eq!(codes, expected, "{clause}");
     }
 }

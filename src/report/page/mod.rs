@@ -270,7 +270,7 @@ impl<'a> Facts<'a> {
             let _ = writeln!(html, "<p class=\"sub\">Destroys data: {}</p>", escaped(&destroyed.to_string()));
         }
         self.measured(statement, html);
-        if let Some(way) = &statement.way_back {
+        if let Some(way) = &statement.rollback {
             html.push_str("<p class=\"sub\">The way back</p>\n");
             if let Some(sql) = way.sql.as_deref().filter(|sql| !sql.is_empty()) {
                 let _ = writeln!(html, "<pre>{}</pre>", shown(sql));

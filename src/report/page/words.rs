@@ -89,7 +89,7 @@ pub(super) fn method(method: Method) -> &'static str {
     match method {
         Method::Rsu => "node by node",
         Method::Toi => "everywhere at once",
-        Method::NewColumn => "by a new column",
+        Method::ShadowColumn => "by a new column",
         Method::PtOsc => "by a copy",
         Method::Rows => "rows",
         Method::Refuse => "refused",

@@ -13,7 +13,7 @@ impl Steps for Copying {
         // A whole copy is kept, also when a session is in the way of the swap. So is a column that is being filled.
         let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused);
         let waits = state.goal == Goal::Forward || state.goal == Goal::Stop && refused;
-        if self.copy.is_there() && !(whole && waits || due && pass.method == Method::NewColumn) {
+        if self.copy.is_there() && !(whole && waits || due && pass.method == Method::ShadowColumn) {
             return Some(Action::Tidy);
         }
         due.then(|| once_cleared(state, if whole { Action::Swap } else { Action::Copy }))

@@ -75,7 +75,7 @@ impl State {
 /// Takes the next node out of rotation that does not hold what the goal wants.
 fn take_next_node(state: &State, pass: &RunPass) -> Option<Action> {
     let node = state.next_node(pass)?;
-    Some(if state.now.vetted == Some(node) { Action::Drain { node } } else { Action::Vet { node } })
+    Some(if state.now.passed_preflight == Some(node) { Action::Drain { node } } else { Action::Preflight { node } })
 }
 
 /// An action that reaches all nodes waits for every session that holds its table, so these must be gone first.

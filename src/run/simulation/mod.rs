@@ -84,7 +84,7 @@ struct Cluster {
     /// How often a node was taken out.
     drains: usize,
     /// The node that the checks before each node were last passed for.
-    vetted: Option<usize>,
+    passed_preflight: Option<usize>,
     /// The node that the clients of the one writer are on.
     pool: usize,
     /// No balancer shows a drain.
@@ -185,7 +185,7 @@ impl Cluster {
             units: Vec::new(),
             sent: 0,
             drains: 0,
-            vetted: None,
+            passed_preflight: None,
             pool: WRITER,
             forgetful: false,
         }
@@ -387,17 +387,20 @@ impl Cluster {
                 self.nodes.iter_mut().for_each(|node| node.conversions = "");
                 Answer::Done
             }
-            Action::Vet { .. } if refuses => {
+            Action::Preflight { .. } if refuses => {
                 Answer::Failed(Fault::new(FaultKind::Refused, "without it the others are no majority"))
             }
-            Action::Vet { node } => {
-                self.vetted = Some(*node);
+            Action::Preflight { node } => {
+                self.passed_preflight = Some(*node);
                 Answer::Done
             }
             Action::Drain { node } => {
                 self.drains += 1;
                 let again = !self.nodes[*node].serving;
-                assert!(again || self.vetted.take() == Some(*node), "a node leaves that nobody has looked at");
+                assert!(
+                    again || self.passed_preflight.take() == Some(*node),
+                    "a node leaves that nobody has looked at"
+                );
                 self.nodes[*node].serving = false;
                 self.nodes[*node].late = false;
                 if self.pool == *node && !refuses {
@@ -572,7 +575,7 @@ fn process(
             cancelled = !asked.is_empty();
         }
         let stopping = machine.state().goal == Goal::Stop;
-        cluster.goes_on = plan.passes[machine.state().pass].method == Method::NewColumn;
+        cluster.goes_on = plan.passes[machine.state().pass].method == Method::ShadowColumn;
         let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, stopping);
         cluster.strike(luck);
         cluster.tick();
@@ -634,7 +637,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
 fn shapes() -> impl Strategy<Value = Vec<(Method, usize, bool)>> {
     let pass = prop_oneof![
         Just((Method::Toi, 1, false)),
-        Just((Method::NewColumn, 1, false)),
+        Just((Method::ShadowColumn, 1, false)),
         Just((Method::PtOsc, 1, false)),
         (1usize..3).prop_map(|statements| (Method::Rows, statements, false)),
         (1usize..4, any::<bool>()).prop_map(|(statements, window)| (Method::Rsu, statements, window)),

@@ -149,7 +149,7 @@ fn refused_before_node(at: usize, window: bool) -> (Ending, Cluster) {
     loop {
         match effects.pop() {
             Some(Effect::Do(command)) => {
-                let is_look = matches!(command.action, Action::Vet { .. });
+                let is_look = matches!(command.action, Action::Preflight { .. });
                 let answer = cluster.act(&command.action, 0, false, is_look && seen == at, false);
                 seen += usize::from(is_look);
                 effects = machine.step(Input::Answer(command.id, answer));

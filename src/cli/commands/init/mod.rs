@@ -320,7 +320,7 @@ async fn largest(connector: &Connector) -> Option<String> {
         rows.first().map(|row| Ok(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?))).transpose()
     };
     for node in connector.nodes() {
-        if let Ok(table) = connector.look(node, look).await {
+        if let Ok(table) = connector.observe(node, look).await {
             return table.map(|table| table.to_string());
         }
     }

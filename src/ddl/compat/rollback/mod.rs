@@ -13,7 +13,7 @@ use crate::sql::Dialect;
 
 /// How to undo a statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WayBack {
+pub struct Rollback {
     /// The DDL that undoes it, where there is one.
     pub sql: Option<String>,
     /// What it brings back, and what not, in a sentence.
@@ -26,7 +26,7 @@ pub struct WayBack {
     pub copies: bool,
 }
 
-impl WayBack {
+impl Rollback {
     /// The DDL as it may be sent to all nodes at once. No policy has weighed what it costs, so the server is to refuse it where it
     /// would copy or rebuild the table, or build an index. `None` where it writes rows anew.
     pub fn cheap(&self, dialect: Dialect) -> Option<String> {
@@ -54,16 +54,16 @@ impl WayBack {
     }
 }
 
-fn none(text: &str) -> WayBack {
-    WayBack { sql: None, text: text.to_owned(), destroys: Vec::new(), copies: false }
+fn none(text: &str) -> Rollback {
+    Rollback { sql: None, text: text.to_owned(), destroys: Vec::new(), copies: false }
 }
 
-fn with(sql: String, text: &str) -> WayBack {
-    WayBack { sql: Some(sql), text: text.to_owned(), destroys: Vec::new(), copies: false }
+fn with(sql: String, text: &str) -> Rollback {
+    Rollback { sql: Some(sql), text: text.to_owned(), destroys: Vec::new(), copies: false }
 }
 
 /// The way back from `statement`, which was parsed from `text`. `database` is the default database in force.
-pub fn way_back(statement: &Statement, text: &str, applied: &Applied, database: Option<&str>) -> Option<WayBack> {
+pub fn rollback(statement: &Statement, text: &str, applied: &Applied, database: Option<&str>) -> Option<Rollback> {
     let name = |name: &ObjectName| qualified(name.database_or(database), &name.name.value);
     match &statement.body {
         // The server refuses it.
@@ -93,7 +93,7 @@ pub fn way_back(statement: &Statement, text: &str, applied: &Applied, database: 
                 with(format!("DROP TABLE {}", name(&create.table)), "The table goes with whatever was written to it.");
             let loss =
                 Loss::of(Lost::Table { replaced: false }, create.table.database_or(database), &create.table.name.value);
-            Some(WayBack { destroys: vec![loss], ..back })
+            Some(Rollback { destroys: vec![loss], ..back })
         }
         Body::RenameTable { if_exists: true, .. } => Some(none(
             "If the table was there, RENAME TABLE gives it its old name again; if it was not, nothing was done.",
@@ -115,7 +115,7 @@ pub fn way_back(statement: &Statement, text: &str, applied: &Applied, database: 
 }
 
 /// A new object other than a table goes again. One that may have taken the place of another does not.
-fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<WayBack> {
+fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<Rollback> {
     let what = match statement.kind {
         Kind::CreateView => "VIEW",
         Kind::CreateSequence => "SEQUENCE",
@@ -136,7 +136,7 @@ fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<
     Some(with(format!("DROP {what} {name}"), "It was not there before."))
 }
 
-fn altered(applied: &Applied, operations: &[&Operation]) -> WayBack {
+fn altered(applied: &Applied, operations: &[&Operation]) -> Rollback {
     let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
         return none("The table's definition before the statement is not known, so the way back is unknown.");
     };
@@ -179,7 +179,7 @@ fn altered(applied: &Applied, operations: &[&Operation]) -> WayBack {
     } else {
         format!("The definition is as before, but not the data: {}.", lost.join("; "))
     };
-    WayBack { sql, text, destroys, copies }
+    Rollback { sql, text, destroys, copies }
 }
 
 /// Clauses that change rows and not the definition, so that no definition shows whether they were undone.

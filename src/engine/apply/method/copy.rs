@@ -1,7 +1,7 @@
 //! The methods that fill a copy while clients work, and swap it in. `run/method/copy.rs` decides on the order for all of them.
 
 use super::pt_osc::PtOsc;
-use super::shadow_column::NewColumn;
+use super::shadow_column::ShadowColumnDriver;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
@@ -9,12 +9,12 @@ use crate::run::Answer;
 
 /// The driver that the pass needs. There is none where the journal does not hold the statement.
 enum Driver<'a> {
-    Column(NewColumn<'a>),
+    Column(ShadowColumnDriver<'a>),
     Table(PtOsc<'a>),
 }
 
 fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
-    NewColumn::of(cx).map(Driver::Column).or_else(|| PtOsc::of(cx).map(Driver::Table))
+    ShadowColumnDriver::of(cx).map(Driver::Column).or_else(|| PtOsc::of(cx).map(Driver::Table))
 }
 
 /// Fills the copy, and sees that it is whole.

@@ -63,7 +63,7 @@ impl<'a> PtOsc<'a> {
         if let Err(why) = tool_version().await {
             return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
         }
-        let source = match Source::look(cx, copy, names).await {
+        let source = match Source::read_table(cx, copy, names).await {
             Ok(source) => source,
             Err(fault) => return Answer::Failed(fault),
         };
@@ -156,7 +156,7 @@ struct Source {
 
 impl Source {
     /// Looks at the table and the session. An error also where they do not allow a copy.
-    async fn look(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
+    async fn read_table(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
         let (_, _, before) = cx.text(0, Direction::Forward).ok_or_else(|| failed(NOT_KEPT))?;
         let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
         let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;

@@ -481,7 +481,7 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
         .statements()
         .iter()
         .flat_map(|statement| {
-            let back = statement.way_back.as_ref().and_then(|way| way.sql.clone());
+            let back = statement.rollback.as_ref().and_then(|way| way.sql.clone());
             [Some(statement.execute.clone()), back]
         })
         .flatten()

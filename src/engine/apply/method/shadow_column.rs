@@ -13,7 +13,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
-use crate::plan::{Again, ColumnChange, GUARD_PREFIX, PlannedStatement, RowWork};
+use crate::plan::{GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
 /// How often running statements are looked at.
@@ -33,18 +33,18 @@ enum Stage {
 }
 
 /// The driver of NEW-COLUMN, for one statement.
-pub(crate) struct NewColumn<'a> {
+pub(crate) struct ShadowColumnDriver<'a> {
     statement: &'a PlannedStatement,
-    change: &'a ColumnChange,
+    change: &'a ShadowColumn,
     /// What goes before each text in its session.
     before: String,
 }
 
-impl<'a> NewColumn<'a> {
+impl<'a> ShadowColumnDriver<'a> {
     /// `None` where the pass has another method.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let (statement, (_, _, before)) = (cx.statement(0)?, cx.text(0, Direction::Forward)?);
-        Some(Self { statement, change: statement.new_column.as_ref()?, before })
+        Some(Self { statement, change: statement.shadow_column.as_ref()?, before })
     }
 
     /// Adds the column, and fills it until every row is in step.
@@ -74,13 +74,13 @@ impl<'a> NewColumn<'a> {
             return Ok(Answer::Failed(apart(change)));
         }
         // A value that does not fit ends the run here, before any client is refused one.
-        let rows = RowWork::in_parts(statement.index, change.parts.clone());
-        backfill::in_parts(
+        let rows = RowWork::in_chunks(statement.index, change.parts.clone());
+        backfill::in_chunks(
             cx,
             &PlannedStatement { execute: change.fill.clone(), rows: Some(rows), ..statement.clone() },
         )
         .await?;
-        let again = Again {
+        let again = Sweep {
             statement: statement.index,
             all: Vec::new(),
             sql: change.fill.clone(),
@@ -181,7 +181,7 @@ impl<'a> NewColumn<'a> {
 }
 
 /// How far each node is.
-async fn stages(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<Stage>, ClusterError> {
+async fn stages(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<Stage>, ClusterError> {
     let mut stages = Vec::new();
     for node in 0..nodes.len() {
         stages.push(stage(nodes, node, change).await?);
@@ -189,7 +189,7 @@ async fn stages(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<Stage>, 
     Ok(stages)
 }
 
-async fn stage(nodes: &mut Nodes, node: usize, change: &ColumnChange) -> Result<Stage, ClusterError> {
+async fn stage(nodes: &mut Nodes, node: usize, change: &ShadowColumn) -> Result<Stage, ClusterError> {
     const PLACES: &str = "SELECT column_name, ordinal_position FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
                           AND column_name IN (?, ?)";
     let names = (&change.table.database, &change.table.table, &change.column, &change.hidden);
@@ -207,7 +207,7 @@ async fn stage(nodes: &mut Nodes, node: usize, change: &ColumnChange) -> Result<
 }
 
 /// A trigger of the table that somebody else has made.
-async fn own_trigger(nodes: &mut Nodes, change: &ColumnChange) -> Result<Option<String>, ClusterError> {
+async fn own_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<String>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? \
                             AND LEFT(trigger_name, CHAR_LENGTH(?)) <> ? LIMIT 1";
     let names = (&change.table.database, &change.table.table, GUARD_PREFIX, GUARD_PREFIX);
@@ -215,7 +215,7 @@ async fn own_trigger(nodes: &mut Nodes, change: &ColumnChange) -> Result<Option<
 }
 
 /// How many of the triggers each node has.
-async fn triggers_on(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<usize>, ClusterError> {
+async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usize>, ClusterError> {
     let mut counts = Vec::new();
     for node in 0..nodes.len() {
         let there = guard_triggers(nodes.observer(node).await?).await?;
@@ -225,7 +225,7 @@ async fn triggers_on(nodes: &mut Nodes, change: &ColumnChange) -> Result<Vec<usi
 }
 
 /// Waits until no statement about the hidden column runs on any node.
-async fn outlive_statements(nodes: &mut Nodes, change: &ColumnChange) -> Result<(), ClusterError> {
+async fn outlive_statements(nodes: &mut Nodes, change: &ShadowColumn) -> Result<(), ClusterError> {
     const RUNNING: &str =
         "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
     for node in 0..nodes.len() {
@@ -237,7 +237,7 @@ async fn outlive_statements(nodes: &mut Nodes, change: &ColumnChange) -> Result<
 }
 
 /// The nodes are not alike, or somebody has meddled.
-fn apart(change: &ColumnChange) -> Fault {
+fn apart(change: &ShadowColumn) -> Fault {
     let text = format!(
         "The nodes do not all have `{}` of {} and its triggers as the run left them. Check each node with SHOW CREATE TABLE: the column that \
          is called `{}` holds the rows' values.",

@@ -60,7 +60,7 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
         };
         return deliver(cx, statement, sql, sender, true).await;
     }
-    let back = cx.statement(0).and_then(|statement| statement.way_back.as_ref());
+    let back = cx.statement(0).and_then(|statement| statement.rollback.as_ref());
     let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {
         return Answer::Failed(too_expensive(statement, &sql, "it copies rows"));
     };

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 
 /// Balancers and nodes that will not come back, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Gone {
+pub struct LostMembers {
     /// `--gone-balancer`.
     pub balancers: Vec<String>,
     /// `--gone-node`.

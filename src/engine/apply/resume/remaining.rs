@@ -1,7 +1,7 @@
 //! What a run that stopped has left to do, before anybody takes it over: a person wants to see it first.
 
-use super::lost_members::Gone;
-use super::stored_run::Left;
+use super::lost_members::LostMembers;
+use super::stored_run::StoredRun;
 use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::engine::runtime::journal_writer::JournalWriter;
@@ -39,19 +39,19 @@ pub struct Remaining {
 /// When the run's process lives (exit 3), or the journal cannot be read (exit 4, 7).
 pub(crate) async fn remaining(
     way: Way,
-    gone: &Gone,
+    gone: &LostMembers,
     connector: &Connector,
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
     // One that lives, or is of another kind, is what the person has to hear first.
     refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
-    let Some(found) = JournalWriter::look(connector, settings, RunKind::Apply).await? else { return Ok(None) };
+    let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else { return Ok(None) };
     if let Some(failure) = found.has_lost_its_steps() {
         return Err(failure);
     }
-    let mut left = Left::read(&found)?;
+    let mut left = StoredRun::read(&found)?;
     left.without(&gone.nodes)?;
-    let Left { plan, state, .. } = left;
+    let StoredRun { plan, state, .. } = left;
     let state = state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let mut left = of(way, &plan, &state);
     left.run = found.run.id;
@@ -113,7 +113,7 @@ fn back(plan: &Plan, state: &State) -> Remaining {
             continue;
         }
         let nodes = if everywhere { plan.nodes.join(", ") } else { holds.join(", ") };
-        let Some(way) = &statement.way_back else { continue };
+        let Some(way) = &statement.rollback else { continue };
         match &way.sql {
             Some(sql) => left.statements.push(line(statement, &format!("on {nodes}"), sql)),
             None => left.statements.push(format!("{}. stays on {nodes}: {}", statement.index, way.text)),

@@ -14,7 +14,7 @@ use crate::plan::Plan;
 use crate::run::{Record, RunPlan, State};
 
 /// What another process left.
-pub(crate) struct Left {
+pub(crate) struct StoredRun {
     pub(crate) plan: Plan,
     pub(crate) state: Option<State>,
     /// What the balancers held for the nodes that are out of rotation.
@@ -23,7 +23,7 @@ pub(crate) struct Left {
     pub(crate) gtids: Option<Reserved>,
 }
 
-impl Left {
+impl StoredRun {
     /// Reads it from the journal.
     ///
     /// # Errors
@@ -122,12 +122,12 @@ mod tests {
     use super::*;
     use crate::run::RunPlan;
 
-    fn left() -> Left {
+    fn left() -> StoredRun {
         let plan = json!({ "v": 1, "server_version": "", "statements": [], "nodes": ["n1", "n2", "n3"] });
         let plan: crate::plan::Plan = serde_json::from_value(plan).unwrap();
         let mut state = State::fresh(&RunPlan::of(&plan));
         state.nodes[2].done = 1;
-        Left { plan, state: Some(state), rotation: BTreeMap::new(), gtids: None }
+        StoredRun { plan, state: Some(state), rotation: BTreeMap::new(), gtids: None }
     }
 
     #[test]

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::lost_members::{Gone, are_away};
+use super::lost_members::{LostMembers, are_away};
 use super::remaining;
-use super::stored_run::Left;
+use super::stored_run::StoredRun;
 use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -32,7 +32,7 @@ use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
 /// When it cannot begin; nothing was changed then.
 pub async fn take_over(
     way: Way,
-    gone: &Gone,
+    gone: &LostMembers,
     agreed: Option<&str>,
     connector: &Connector,
     settings: &Settings,
@@ -61,7 +61,7 @@ pub async fn take_over(
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let Left { plan, state, rotation, gtids } = left;
+    let StoredRun { plan, state, rotation, gtids } = left;
     let run_plan = RunPlan::of(&plan);
     let mut parts = legs(&plan);
     let before = stood(connector, settings, &found.run.id).await;
@@ -115,7 +115,7 @@ async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<
 
 /// What another process left, and can be gone on with.
 struct PickedUp {
-    left: Left,
+    left: StoredRun,
     fleet: Fleet,
     /// What the balancers held for nodes that went away for good.
     lost: Vec<FleetSaved>,
@@ -125,12 +125,12 @@ struct PickedUp {
 /// configuration; where the run goes on, also that it can drain more of them. Changes nothing.
 async fn pick_up(
     found: &FoundRun,
-    gone: &Gone,
+    gone: &LostMembers,
     connector: &Connector,
     settings: &Settings,
     goes_on: bool,
 ) -> Result<PickedUp, Failure> {
-    let mut left = Left::read(found)?;
+    let mut left = StoredRun::read(found)?;
     left.plan.policy.drain_as(&settings.policy);
     let lost = left.without(&gone.nodes)?;
     are_away(&gone.nodes, connector).await?;
@@ -158,7 +158,7 @@ async fn pick_up(
 async fn leave_out(
     writer: &mut JournalWriter,
     run: &RunRow,
-    Left { plan, state, rotation, gtids }: &Left,
+    StoredRun { plan, state, rotation, gtids }: &StoredRun,
     fleet: &Fleet,
     lost: &[FleetSaved],
 ) -> Result<(), Failure> {
@@ -181,7 +181,7 @@ async fn leave_out(
 ///
 /// # Errors
 /// When a node is not what it should be (exit 3), or cannot be seen (exit 4).
-pub async fn forget(gone: &Gone, connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
+pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
     let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         return upgrade::forget(connector, settings).await;
     };

@@ -154,7 +154,7 @@ fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
     let mut all = Vec::new();
     for statement in &plan.statements {
         all.extend(statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
-        all.extend(statement.new_column.iter().flat_map(|change| &change.triggers));
+        all.extend(statement.shadow_column.iter().flat_map(|change| &change.triggers));
         all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
     }
     let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();

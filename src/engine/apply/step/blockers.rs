@@ -34,7 +34,7 @@ struct Blocker {
 
 /// What one look at a node shows.
 #[derive(Default)]
-struct Look {
+struct Blocking {
     blockers: Vec<Blocker>,
     /// Where holders of locks are not reported: the tables concerned that are in use at this moment, perhaps by LOCK TABLES.
     in_use: BTreeSet<Table>,
@@ -46,7 +46,7 @@ struct Look {
 ///
 /// `metadata_lock_info` is a plugin; where it is loaded it names every holder. Otherwise long transactions count as
 /// holders, since it is unknown which tables they have touched, and so does whoever others wait for.
-async fn look(session: &mut Session, objects: &Objects) -> Result<Look, ClusterError> {
+async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
     let mut found = Vec::new();
     let rows = session
@@ -93,11 +93,11 @@ async fn look(session: &mut Session, objects: &Objects) -> Result<Look, ClusterE
             found.push(Blocker { text, thread: Some(thread), suspected: false });
         }
     }
-    Ok(Look { blockers: found, ..Look::default() })
+    Ok(Blocking { blockers: found, ..Blocking::default() })
 }
 
 /// The same where the server does not show who holds what.
-async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Look, ClusterError> {
+async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
     let rows = session
         .query(
@@ -119,16 +119,16 @@ async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Block
         found.push(Blocker { text, thread: None, suspected: false });
     }
     signs.in_use.retain(|one| objects.tables.iter().any(|table| is(table, one)));
-    Ok(Look { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
+    Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
 /// Looks at all nodes at once.
-async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Look>, ClusterError> {
+async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, ClusterError> {
     for node in 0..nodes.len() {
         nodes.observer(node).await?;
     }
     let observers = nodes.observers.iter_mut().flatten();
-    join_all(observers.map(|observer| look(observer, objects))).await.into_iter().collect()
+    join_all(observers.map(|observer| find_blockers(observer, objects))).await.into_iter().collect()
 }
 
 /// Waits until nothing on any node could hold the statement up.
@@ -150,7 +150,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
         let mut found = Vec::new();
         let mut doubtful = Vec::new();
         for (node, look) in looks.into_iter().enumerate() {
-            watched[node].look(&look.in_use, &look.at_work);
+            watched[node].note_use(&look.in_use, &look.at_work);
             // A migration tool may keep a transaction open in a second session, on the table with its own lock: it waits for
             // the statement, and would keep it waiting for ever.
             let name = cx.name(node);

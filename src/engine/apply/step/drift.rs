@@ -7,8 +7,8 @@ use crate::cluster::{ClusterError, Session, quote_name, snapshot};
 use crate::ddl::ServerProfile;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::node_state::{Look, one_of_each};
-use crate::engine::scratch::database::{Likeness, Twin};
-use crate::engine::scratch::rehearsal::is_played;
+use crate::engine::scratch::database::{Likeness, ScratchDatabase};
+use crate::engine::scratch::rehearsal::is_rehearsed;
 use crate::engine::scratch::session::on_trial;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Pass, Plan, PlannedStatement};
@@ -102,37 +102,37 @@ async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError>
     {
         profile.set(&row.get::<String>(0)?, &row.get::<String>(1)?);
     }
-    let mut twin = Twin::new(&mut session, &profile.settings).await?;
-    let fits = tried(&mut session, &mut twin, &statements, (method, profile.settings.dialect)).await;
-    twin.end(session).await?;
+    let mut scratch = ScratchDatabase::new(&mut session, &profile.settings).await?;
+    let fits = tried(&mut session, &mut scratch, &statements, (method, profile.settings.dialect)).await;
+    scratch.end(session).await?;
     fits
 }
 
 async fn tried(
     session: &mut Session,
-    twin: &mut Twin,
+    scratch: &mut ScratchDatabase,
     statements: &[&PlannedStatement],
     (method, dialect): (Method, Dialect),
 ) -> Result<bool, ClusterError> {
     for statement in statements {
         // How the texts are read must be known.
         if !statement.source.session.is_empty()
-            || method == Method::Toi && !is_played(statement.effect.kind, &statement.execute, dialect)
+            || method == Method::Toi && !is_rehearsed(statement.effect.kind, &statement.execute, dialect)
         {
             return Ok(false);
         }
         for table in &statement.effect.tables {
-            twin.add(session, &table.database, false).await?;
-            if twin.copy_one(session, table).await? == Likeness::None {
+            scratch.add(session, &table.database, false).await?;
+            if scratch.copy_one(session, table).await? == Likeness::None {
                 return Ok(false);
             }
         }
-        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| twin.of(name)) {
+        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| scratch.of(name)) {
             session.query(&format!("USE {}", quote_name(scratch))).await?;
         }
-        let sql = twin.renamed(&statement.execute, dialect);
+        let sql = scratch.renamed(&statement.execute, dialect);
         let sql = if method == Method::Rows { format!("EXPLAIN {sql}") } else { sql };
-        match twin.run(session, &sql, false).await {
+        match scratch.run(session, &sql, false).await {
             Ok(()) => {}
             Err(ClusterError::Server { .. }) => return Ok(false),
             Err(error) => return Err(error),

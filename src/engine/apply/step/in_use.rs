@@ -33,7 +33,7 @@ pub(crate) struct InUse {
 
 impl InUse {
     /// Takes a look in: the tables in use, and the texts of whoever is at work.
-    pub(crate) fn look(&mut self, in_use: &BTreeSet<Table>, at_work: &[String]) {
+    pub(crate) fn note_use(&mut self, in_use: &BTreeSet<Table>, at_work: &[String]) {
         match self.looks {
             0 => self.named = in_use.iter().map(|table| (table.clone(), 0)).collect(),
             _ => self.named.retain(|table, _| in_use.contains(table)),
@@ -58,9 +58,9 @@ mod tests {
     fn one_look_at_rest_is_enough_and_a_table_that_nobody_names_is_locked() {
         let set = |tables: &[&str]| tables.iter().map(|table| ("app".to_owned(), (*table).to_owned())).collect();
         let mut watched = InUse::default();
-        watched.look(&set(&["hot", "locked", "free"]), &["UPDATE app.hot SET a = 1".to_owned()]);
-        watched.look(&set(&["hot", "locked"]), &["write_row(3) on table `hot`".to_owned(), "SELECT 1".to_owned()]);
-        watched.look(&set(&["hot", "locked", "free"]), &[]);
+        watched.note_use(&set(&["hot", "locked", "free"]), &["UPDATE app.hot SET a = 1".to_owned()]);
+        watched.note_use(&set(&["hot", "locked"]), &["write_row(3) on table `hot`".to_owned(), "SELECT 1".to_owned()]);
+        watched.note_use(&set(&["hot", "locked", "free"]), &[]);
         let found: Vec<(&str, bool)> = watched.tables().map(|((_, table), named)| (table.as_str(), named)).collect();
         assert_eq!(found, [("hot", true), ("locked", false)]);
     }

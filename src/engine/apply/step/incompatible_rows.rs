@@ -51,7 +51,7 @@ async fn misfit(
         }
         Ok(None)
     };
-    connector.look(node, ask).await
+    connector.observe(node, ask).await
 }
 
 /// The nodes whose rows are being asked, for the next survey. Each answers with the first value that does not fit, or is not known to.

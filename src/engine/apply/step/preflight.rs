@@ -59,7 +59,7 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
 }
 
 /// Waits until nothing speaks against taking the node out, for as long as a drain may take, where it may pass by itself.
-pub(crate) async fn vet(cx: &mut Context<'_>, node: usize) -> Answer {
+pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
     let answer = spared(cx, node, started).await;
     cx.seconds.survey += started.elapsed().as_secs_f64();
@@ -117,7 +117,7 @@ async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Resu
     loop {
         let mut signs = signs_of_locks(cx.observer(node).await?).await?;
         signs.in_use.retain(|one| tables.iter().any(|table| is(table, one)));
-        watched.look(&signs.in_use, &signs.at_work);
+        watched.note_use(&signs.in_use, &signs.at_work);
         let Some(((database, table), named)) = watched.tables().min_by_key(|(_, named)| *named) else {
             return Ok(None);
         };

@@ -19,7 +19,7 @@ pub(crate) struct Rejoin {
 impl Rejoin {
     /// A node whose DDL ended while the others had no quorum stays alone for ever: it was paused when they came back. It is
     /// made to join again, once nothing runs there and the others are a cluster.
-    pub(crate) async fn look(&mut self, cx: &mut Context<'_>, node: usize) {
+    pub(crate) async fn watch_node(&mut self, cx: &mut Context<'_>, node: usize) {
         match self.try_rejoin(cx, node).await {
             Ok(Some(text)) => cx.hint(text),
             Ok(None) => {}

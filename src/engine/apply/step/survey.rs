@@ -15,7 +15,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::method::copy;
 use crate::engine::runtime::fingerprint::{Objects, fingerprint, objects};
-use crate::engine::runtime::node_state::{Look, look};
+use crate::engine::runtime::node_state::{Look, read_node};
 use crate::plan::Method;
 use crate::plan::facts::TableName;
 use crate::run::{Answer, Goal, Place, Seen, State};
@@ -44,7 +44,7 @@ impl Surveyor {
         let mut looks = look_at_nodes(cx, &objects).await;
         if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
             match &looks[away] {
-                Err(_) => turns.rejoin.look(cx, away).await,
+                Err(_) => turns.rejoin.watch_node(cx, away).await,
                 Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
                     turns.catch_up(cx, away).await;
                     looks = look_at_nodes(cx, &objects).await;
@@ -127,7 +127,7 @@ impl Surveyor {
 async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
     let connector = &cx.nodes.connector;
     let nodes = cx.nodes.observers.iter_mut().zip(&cx.nodes.all);
-    join_all(nodes.map(|(observer, node)| look(observer, connector, node, objects))).await
+    join_all(nodes.map(|(observer, node)| read_node(observer, connector, node, objects))).await
 }
 
 /// Waits a moment for the nodes that have not applied what another one has by now. Those that still have not, in

@@ -250,7 +250,8 @@ impl Turns {
     /// Waits until the node may have clients again, as long as the policy lets a drain take.
     async fn wait_until_ready(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Ready, String> {
         let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(BY_ITSELF * 2));
-        drain::wait_until_ready(&connector, &cx.name(node), within, async || self.rejoin.look(cx, node).await).await
+        drain::wait_until_ready(&connector, &cx.name(node), within, async || self.rejoin.watch_node(cx, node).await)
+            .await
     }
 }
 

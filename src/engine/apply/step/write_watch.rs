@@ -80,7 +80,7 @@ pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
 /// Replays the backfills that the pass rests on. With `last`, no more such writes are let in. Why that failed, where it did.
 pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer> {
     let refused = |fault: Fault| Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
-    if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.again).next().filter(|_| !last) {
+    if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last) {
         cx.hint(format!(
             "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
             again.statement

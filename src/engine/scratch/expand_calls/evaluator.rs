@@ -10,7 +10,7 @@ use super::frame::Frame;
 use crate::cluster::{ClusterError, Rows, Session, quote_name};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::dml::SessionUse;
-use crate::engine::scratch::database::Twin;
+use crate::engine::scratch::database::ScratchDatabase;
 use crate::engine::scratch::session::{LIMIT, beyond_reading_here, still_on_trial};
 use crate::plan::facts::TableName;
 use crate::sql::{Token, quote_text, replaced, tokens};
@@ -28,7 +28,7 @@ pub(super) enum Certainty {
 
 pub(super) struct Scratch {
     pub(super) session: Session,
-    pub(super) twin: Twin,
+    pub(super) copies: ScratchDatabase,
     /// The tables that stand in the scratch databases, as the migration leaves them so far.
     copied: BTreeSet<TableName>,
     /// The migration has changed rows before. Triggers and cascades may have carried that to any table.
@@ -38,8 +38,8 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    pub(super) fn new(session: Session, twin: Twin) -> Self {
-        Self { session, twin, copied: BTreeSet::new(), changes_rows: false, outdated: BTreeSet::new() }
+    pub(super) fn new(session: Session, copies: ScratchDatabase) -> Self {
+        Self { session, copies, copied: BTreeSet::new(), changes_rows: false, outdated: BTreeSet::new() }
     }
 
     /// How far the answer to a text is known, apart from the variables that it reads.
@@ -114,7 +114,7 @@ impl Scratch {
             view.map(|view| unquoted(view, sql).to_uppercase())
         };
         let Some(scratch) =
-            self.twin.databases().next().filter(|_| !self.copied.is_empty()).map(|(_, scratch)| scratch.clone())
+            self.copies.databases().next().filter(|_| !self.copied.is_empty()).map(|(_, scratch)| scratch.clone())
         else {
             return Ok(sql.to_owned());
         };
@@ -143,7 +143,7 @@ impl Scratch {
             return Ok(false);
         }
         let real = |column: &String| {
-            let cases = self.twin.databases().fold(String::new(), |cases, (real, scratch)| {
+            let cases = self.copies.databases().fold(String::new(), |cases, (real, scratch)| {
                 format!("{cases} WHEN {} THEN {}", quote_text(scratch), quote_text(real))
             });
             match column.ends_with("_SCHEMA") {
@@ -176,19 +176,19 @@ impl Scratch {
         let home = frame.database.as_deref();
         for name in names {
             let Some(database) = name.database_or(home) else { return Ok(true) };
-            self.twin.add(&mut self.session, database, true).await?;
+            self.copies.add(&mut self.session, database, true).await?;
             let table = TableName::new(database, &name.name.value);
             if !self.copied.contains(&table) {
-                self.twin.copy_one(&mut self.session, &table).await?;
+                self.copies.copy_one(&mut self.session, &table).await?;
                 self.copied.insert(table);
             }
         }
         // A question before has left the session in a real one.
         let home = home.unwrap_or_default();
-        self.twin.add(&mut self.session, home, true).await?;
-        let scratch = self.twin.of(home).cloned().unwrap_or_default();
+        self.copies.add(&mut self.session, home, true).await?;
+        let scratch = self.copies.of(home).cloned().unwrap_or_default();
         self.session.query(&format!("USE {}", quote_name(&scratch))).await?;
-        let sql = self.twin.renamed(sql, frame.dialect);
+        let sql = self.copies.renamed(sql, frame.dialect);
         match self.session.one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), LIMIT).await {
             Err(ClusterError::Server { .. }) if frame.passes_errors => Ok(false),
             // The plan says so in its place.

@@ -13,8 +13,8 @@ use std::pin::Pin;
 use evaluator::{Certainty, Scratch};
 use frame::{Frame, Local, written};
 
-use super::database::Twin;
-use super::rehearsal::is_played;
+use super::database::ScratchDatabase;
+use super::rehearsal::is_rehearsed;
 use super::session::{on_trial, reads_alike};
 use crate::cluster::{ClusterError, Connector, Node, quote_name};
 use crate::ddl::ast::{Body, Class, Kind, Scope, Statement};
@@ -22,7 +22,7 @@ use crate::ddl::model::Settings;
 use crate::dml::{Name, Routine, SessionUse, called, with_quoted_target};
 use crate::failure::sentence;
 use crate::migration::{Direction, Migration, Run, Runs, Text};
-use crate::plan::{ONE_TRANSACTION, Part, beyond_reading, part, routine};
+use crate::plan::{ONE_TRANSACTION, StatementRole, beyond_reading, role, routine};
 use crate::sql::{self, Block, Dialect, ProgramStatement, Source, Step, Token, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
@@ -43,7 +43,7 @@ const MOST_STEPS: usize = 10_000;
 ///
 /// # Errors
 /// When the node does not answer, or the account may not make scratch databases. Only these were touched.
-pub(crate) async fn follow(
+pub(crate) async fn expand_calls(
     connector: &Connector,
     node: &Node,
     texts: &mut [Text],
@@ -56,7 +56,7 @@ pub(crate) async fn follow(
     let mut current = database.map(ToOwned::to_owned);
     for (number, text) in texts.iter().enumerate() {
         let source = Source::new(&text.bytes);
-        // What cannot be read is reported when the statements are drafted.
+        // What cannot be read is reported when the statements are analyzed.
         let _ = Migration::read(&text.name, source.text(), dialect).each(way, &source, |statement| {
             if let Some(database) = &statement.database {
                 current = Some(database.to_string());
@@ -76,9 +76,9 @@ pub(crate) async fn follow(
         return Ok(());
     }
     let mut session = on_trial(connector, node).await?;
-    let twin = Twin::new(&mut session, settings).await?;
-    let mut follower = Follower {
-        scratch: Scratch::new(session, twin),
+    let copies = ScratchDatabase::new(&mut session, settings).await?;
+    let mut expander = CallExpander {
+        scratch: Scratch::new(session, copies),
         holders: 0,
         taken: 0,
         uncertain: HashMap::new(),
@@ -92,14 +92,14 @@ pub(crate) async fn follow(
     for found in &statements {
         let mut frame = Frame::new(found.database.clone(), found.dialect);
         let followed = match found.hides() {
-            true => follower.reads_alike(found.dialect).await,
+            true => expander.reads_alike(found.dialect).await,
             false => Ok(()),
         };
         let followed = match followed {
-            Ok(()) => follower.simple(&found.sql, &mut frame, 0).await,
+            Ok(()) => expander.simple(&found.sql, &mut frame, 0).await,
             other => other,
         };
-        let runs = follower.take(&frame);
+        let runs = expander.take(&frame);
         let runs = match followed {
             Ok(()) => Runs::Statements(runs),
             Err(NotFollowed::Unclear(why)) => Runs::Unclear(why),
@@ -112,8 +112,8 @@ pub(crate) async fn follow(
             texts[found.text].runs.insert(found.offset, runs);
         }
     }
-    let Scratch { session, twin, .. } = follower.scratch;
-    twin.end(session).await?;
+    let Scratch { session, copies, .. } = expander.scratch;
+    copies.end(session).await?;
     ended
 }
 
@@ -159,7 +159,7 @@ impl NotFollowed {
 
 type Followed<'a, T> = Pin<Box<dyn Future<Output = Result<T, NotFollowed>> + 'a>>;
 
-struct Follower {
+struct CallExpander {
     scratch: Scratch,
     /// How many user variables hold those of programs.
     holders: usize,
@@ -177,7 +177,7 @@ struct Follower {
     steps: Vec<(Option<String>, String)>,
 }
 
-impl Follower {
+impl CallExpander {
     /// What the current statement runs.
     fn take(&mut self, frame: &Frame) -> Vec<Run> {
         if !self.steps.is_empty() {
@@ -290,7 +290,7 @@ impl Follower {
             Kind::Set | Kind::Query | Kind::Do => self.of_session(sql, &tree, frame, depth).await?,
             Kind::Deallocate | Kind::Use => {}
             Kind::Show | Kind::Explain | Kind::Help => {
-                if matches!(part(&tree, sql, frame.dialect), Part::Foreign(_)) {
+                if matches!(role(&tree, sql, frame.dialect), StatementRole::Unsupported(_)) {
                     self.push(Some(sql.to_owned()), frame);
                 }
             }
@@ -308,8 +308,8 @@ impl Follower {
             Kind::Unknown => return Err(NotFollowed::unclear(&format!("It runs `{}`.", sql::first_words(sql)))),
             kind if kind.class() == Class::Dml => self.change_rows(sql, frame),
             kind => {
-                let played =
-                    is_played(kind, sql, frame.dialect) && !matches!(part(&tree, sql, frame.dialect), Part::Foreign(_));
+                let played = is_rehearsed(kind, sql, frame.dialect)
+                    && !matches!(role(&tree, sql, frame.dialect), StatementRole::Unsupported(_));
                 if played {
                     self.scratch.outdate(&tree);
                     if tree.body == Body::Opaque {
@@ -400,7 +400,7 @@ impl Follower {
             }
             self.push(Some(sql.to_owned()), frame);
             // The plan refuses the others, such as those that would have this session replicate.
-            if part(tree, sql, frame.dialect) == Part::Session {
+            if role(tree, sql, frame.dialect) == StatementRole::Session {
                 self.assign(sql, &Frame { passes_errors: false, ..frame.clone() }).await?;
             }
             return if depth > 0 { self.reads_alike(frame.dialect).await } else { Ok(()) };
@@ -410,7 +410,7 @@ impl Follower {
             return self.assign(sql, frame).await;
         }
         let held = frame.with_holders(sql);
-        if tree.kind == Kind::Set || !matches!(part(tree, &held, frame.dialect), Part::LeftOut(_)) {
+        if tree.kind == Kind::Set || !matches!(role(tree, &held, frame.dialect), StatementRole::LeftOut(_)) {
             // It calls a function that may write.
             self.forget(SessionUse::of(&held, frame.dialect).sets);
             self.scratch.changes_rows = true;

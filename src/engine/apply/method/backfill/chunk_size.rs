@@ -30,7 +30,7 @@ pub(crate) fn rest(time: Duration) -> Duration {
 
 /// Finds the size of the parts.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct ChunkSize {
     size: u64,
     least: u64,
     /// The most rows that the server takes in one write set, as far as that is known.
@@ -42,7 +42,7 @@ pub(crate) struct Pace {
     larger: Option<(u64, Duration)>,
 }
 
-impl Pace {
+impl ChunkSize {
     pub(crate) const fn new() -> Self {
         Self { size: FIRST, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
     }
@@ -105,7 +105,7 @@ mod tests {
 
     /// The size after many parts that take this long.
     fn settles(time: impl Fn(u64) -> u64) -> u64 {
-        let mut pace = Pace::new();
+        let mut pace = ChunkSize::new();
         for _ in 0..200 {
             pace.took(Duration::from_micros(time(pace.size())));
         }
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn parts_shrink_where_rows_become_expensive() {
         for change in 0..200 {
-            let mut pace = Pace::new();
+            let mut pace = ChunkSize::new();
             for part in 0..1000 {
                 let each = if part < change { 0 } else { 40 };
                 pace.took(Duration::from_micros(1_000 + pace.size() * each));
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_slow_moment_is_forgotten() {
-        let mut pace = Pace::new();
+        let mut pace = ChunkSize::new();
         for part in 0..2000 {
             let stall = if (20..40).contains(&part) { 20_000 } else { 0 };
             pace.took(Duration::from_micros(pace.size() * 100 + stall));
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn one_slow_part_changes_nothing() {
-        let mut pace = Pace::new();
+        let mut pace = ChunkSize::new();
         for time in [2, 90, 2, 2, 90] {
             pace.took(Duration::from_millis(time));
         }
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_part_that_keeps_losing_shrinks_to_one_row_and_grows_again() {
-        let mut pace = Pace::new();
+        let mut pace = ChunkSize::new();
         (0..10).for_each(|_| pace.lost());
         assert_eq!(pace.size(), 1);
         for _ in 0..SAMPLE {
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn clients_have_most_of_the_time() {
-        let rest = |milliseconds| Pace::new().took(Duration::from_millis(milliseconds)).as_millis();
+        let rest = |milliseconds| ChunkSize::new().took(Duration::from_millis(milliseconds)).as_millis();
         assert_eq!((rest(5), rest(500)), (10, 60));
     }
 }

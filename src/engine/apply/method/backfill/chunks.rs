@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::chunk_size::Pace;
+use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::throttle::wait_for_room;
 use super::{Count, TRIES, begin, commit, is_too_large, lock, locking, looks_back, lost, report_started};
 use crate::cluster::{ClusterError, Session};
-use crate::dml::{Parts, Verb, assigned_by_trigger, change};
+use crate::dml::{Chunks, Verb, assigned_by_trigger, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
@@ -27,7 +27,7 @@ struct Trigger {
 }
 
 /// The user's triggers on the table that divides a statement.
-async fn triggers(cx: &mut Context<'_>, parts: &Parts) -> Result<Vec<Trigger>, ClusterError> {
+async fn triggers(cx: &mut Context<'_>, parts: &Chunks) -> Result<Vec<Trigger>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
                             FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
     let rows =
@@ -102,7 +102,7 @@ pub(super) async fn run(
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
-    let (mut pace, mut attempt) = (Pace::new(), 0);
+    let (mut pace, mut attempt) = (ChunkSize::new(), 0);
     while !done {
         let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
@@ -147,7 +147,7 @@ async fn first_mark(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     marks: &Marks,
-    parts: &Parts,
+    parts: &Chunks,
 ) -> Result<Option<Mark>, ClusterError> {
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(None) };
     open.save(cx).await?;
@@ -158,7 +158,7 @@ async fn first_mark(
 /// What all parts of a statement share.
 struct Divided<'a> {
     statement: &'a PlannedStatement,
-    parts: &'a Parts,
+    parts: &'a Chunks,
     marks: &'a Marks,
     locking: Option<String>,
     /// `ROW_COUNT()` before the statement.
@@ -207,20 +207,20 @@ impl Divided<'_> {
 }
 
 /// The literals of the keys that a query selects.
-pub(super) async fn keys(session: &mut Session, parts: &Parts, rest: &str) -> Result<Vec<Vec<String>>, ClusterError> {
+pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> Result<Vec<Vec<String>>, ClusterError> {
     let rows = session.query(&format!("SELECT {} FROM {} {rest}", parts.literals(), parts.table.quoted())).await?;
     rows.iter().map(|row| (0..parts.key.len()).map(|column| row.get(column)).collect()).collect()
 }
 
 /// The highest key of the table.
-pub(super) async fn last_key(session: &mut Session, parts: &Parts) -> Result<Option<Vec<String>>, ClusterError> {
+pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Option<Vec<String>>, ClusterError> {
     Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
 }
 
 /// The last key of the next part.
 pub(super) async fn part_end(
     session: &mut Session,
-    parts: &Parts,
+    parts: &Chunks,
     after: Option<&[String]>,
     last: &[String],
     size: u64,

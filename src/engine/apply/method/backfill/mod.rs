@@ -282,7 +282,7 @@ async fn as_written(
 }
 
 /// Fills a shadow column, in parts and in a session of its own. The rows that it changed, those of earlier tries included.
-pub(crate) async fn in_parts(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     let mut open = MigrationSession::beside(cx, statement).await?;
     let mark = marks.read(&mut open.session).await?;

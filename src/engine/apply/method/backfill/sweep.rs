@@ -9,11 +9,11 @@ use super::chunks::{last_key, part_end};
 use super::throttle::wait_for_room;
 use super::{FEW as FEW_ROWS, TRIES, is_too_large, lost};
 use crate::cluster::{ClusterError, Session};
-use crate::dml::Parts;
+use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::planner::looks_at_few;
-use crate::plan::{Again, PlannedStatement};
+use crate::plan::{PlannedStatement, Sweep};
 
 /// Rows that are asked about in one piece where hardly one of them changes: the first piece, the fewest and the most.
 const ASKED: [u64; 3] = [500, 50, 20_000];
@@ -26,7 +26,7 @@ const CHANGED: u64 = 250;
 /// Runs it over the whole table, again and again, until hardly a row is left to change. How many were changed.
 pub(crate) async fn until_few(
     cx: &mut Context<'_>,
-    again: &Again,
+    again: &Sweep,
     statement: &PlannedStatement,
 ) -> Result<u64, ClusterError> {
     /// So few are written in a moment.
@@ -62,7 +62,7 @@ pub(crate) async fn until_few(
 
 /// Once over the whole table, and over the rows that come after its last key meanwhile. Parts are large where hardly a row of them
 /// changes.
-async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Parts) -> Result<u64, ClusterError> {
+async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
     let (mut upto, mut changed, mut size, mut attempt) = (None::<Vec<String>>, 0, ASKED[0], 0);
     let mut looked = Instant::now();
     while let Some(last) = last_key(session, parts).await? {

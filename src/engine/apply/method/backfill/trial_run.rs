@@ -3,7 +3,7 @@
 //! A server takes a whole statement back when one row does not fit. Parts that have committed cannot be taken back, so such a row is
 //! looked for first. Nothing of this reaches another node.
 
-use super::chunk_size::Pace;
+use super::chunk_size::ChunkSize;
 use super::chunks::{last_key, part_end};
 use super::{begin, looks_back};
 use crate::cluster::ClusterError;
@@ -29,7 +29,7 @@ pub(super) async fn run(
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let (mut upto, mut pace, row_count) = (None::<Vec<String>>, Pace::new(), open.row_count);
+    let (mut upto, mut pace, row_count) = (None::<Vec<String>>, ChunkSize::new(), open.row_count);
     while upto.as_ref() != Some(&last) {
         cx.run
             .reporter
