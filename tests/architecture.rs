@@ -8,14 +8,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Plain data and functions: no files, network, clock, environment or printing.
-const CORE: &[&str] =
-    &["ddl", "event", "failure", "lint", "migration", "plan", "queries", "report", "run", "sql", "upgrade", "verify"];
+#[rustfmt::skip]
+const CORE: &[&str] = &[
+    "ddl", "dml", "event", "failure", "lint", "migration", "plan", "reason_code", "report", "run", "server_error", "sql",
+    "upgrade", "usage", "verify",
+];
 
 /// Each ignorant of the others. All of them may read `config`'s types, and speak through `wire`.
 const EDGES: &[&str] = &["balancer", "cluster", "config", "endpoint", "host", "sandbox", "wire"];
 
 /// Rooms that bring edges together. Nothing else may use them.
 const TOP: &[&str] = &["cli", "engine"];
+
+/// The folders of `engine`, from the bottom up. Each may use those before it.
+const LAYERS: &[&str] = &["runtime", "scratch", "usage", "planner", "apply", "migrate", "upgrade", "commands"];
+
+/// Folders with one file for each item of a list. They may have any number.
+const LISTS: &[&str] = &["src/cli/commands", "src/lint/rules", "src/plan/check"];
 
 /// What a core room may not name.
 const OUTSIDE: &[&str] = &[
@@ -231,8 +240,8 @@ fn home<'m>(modules: &'m BTreeMap<String, Vec<String>>, path: &str) -> Option<&'
     }
 }
 
-#[test]
-fn no_file_uses_one_that_uses_it() {
+/// Each module, with the whole paths that it names.
+fn modules() -> BTreeMap<String, Vec<String>> {
     let mut modules: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (file, code) in [CORE, EDGES, TOP].concat().into_iter().flat_map(code) {
         let module = module(&file);
@@ -247,6 +256,12 @@ fn no_file_uses_one_that_uses_it() {
         };
         modules.insert(module.clone(), paths(&code).into_iter().map(whole).collect());
     }
+    modules
+}
+
+#[test]
+fn no_file_uses_one_that_uses_it() {
+    let modules = modules();
     // The files of a folder share what their mod.rs has.
     let is_within = |file: &str, folder: &str| file.strip_prefix(folder).is_some_and(|rest| rest.starts_with("::"));
     let used = |(file, paths): (&String, &Vec<String>)| {
@@ -256,6 +271,70 @@ fn no_file_uses_one_that_uses_it() {
     };
     let found = circles(modules.iter().map(used).collect());
     assert!(found.is_empty(), "these files use each other: {found:#?}");
+}
+
+#[test]
+fn the_engine_has_layers() {
+    let modules = modules();
+    let layer = |module: &str| {
+        let folder = module.strip_prefix("engine::")?.split("::").next()?;
+        Some(LAYERS.iter().position(|layer| *layer == folder).expect("a folder of engine that is a layer"))
+    };
+    let mut broken = Vec::new();
+    for (module, paths) in modules.iter().filter(|(module, _)| layer(module).is_some()) {
+        let above = paths.iter().filter_map(|path| home(&modules, path)).filter(|used| layer(used) > layer(module));
+        broken.extend(above.map(|used| format!("{module} uses {used}")));
+    }
+    assert!(broken.is_empty(), "these use a layer above them:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn the_engine_has_no_global_state() {
+    let is_static =
+        |line: &str| line.split_whitespace().take(2).any(|word| word == "static" || word == "thread_local!");
+    let found: Vec<String> =
+        code("engine").into_iter().filter(|(_, code)| code.lines().any(is_static)).map(|(file, _)| file).collect();
+    assert!(found.is_empty(), "{found:?}");
+}
+
+#[test]
+fn no_folder_has_more_than_twenty_files() {
+    let mut files: BTreeMap<String, usize> = BTreeMap::new();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut found = Vec::new();
+    sources(&root.join("src"), &mut found);
+    for file in found {
+        *files.entry(file.parent().unwrap().strip_prefix(root).unwrap().display().to_string()).or_default() += 1;
+    }
+    files.retain(|folder, files| *files > 20 && !LISTS.contains(&folder.as_str()));
+    assert!(files.is_empty(), "{files:?}");
+}
+
+/// A map that names a file which is not there leads a newcomer astray.
+#[test]
+fn the_map_names_what_is_there() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let rooms = [CORE, EDGES, TOP].concat();
+    let pages = fs::read_dir(root.join("docs/dev")).unwrap().map(|entry| entry.unwrap().path());
+    let mut missing = Vec::new();
+    for page in pages.chain(["docs/architecture.md", "docs/contributing.md"].map(|page| root.join(page))) {
+        let text = fs::read_to_string(&page).unwrap();
+        let paths = text.split('`').skip(1).step_by(2).map(|code| code.trim_start_matches("src/"));
+        let paths = paths.filter(|path| path.split_once('/').is_some_and(|(room, _)| rooms.contains(&room)));
+        let gone = paths.filter(|path| !root.join("src").join(path).exists());
+        missing.extend(gone.map(|path| format!("{}: {path}", page.display())));
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
+
+/// `cargo install --git` looks through the whole repository, and asks which package is meant where it finds two.
+#[test]
+fn there_is_one_package() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let files =
+        ["docs", "fixtures", "src", "tests"].into_iter().flat_map(|folder| ignore::Walk::new(root.join(folder)));
+    let manifests: Vec<_> = files.flatten().filter(|file| file.file_name() == "Cargo.toml").collect();
+    assert!(manifests.is_empty(), "{manifests:?}");
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl Cheaper {
 
 /// What is known before a statement: of its table, and of the server.
 #[derive(Clone, Copy)]
-pub(super) struct Before<'a> {
+pub(crate) struct Before<'a> {
     /// All of it.
     pub(super) table: Option<&'a Arc<Table>>,
     /// Single columns, where the table is not known.

@@ -239,7 +239,7 @@ fn table(dice: &mut Dice) -> Made {
     let mut extras: Vec<&'static Extra> = Vec::new();
     for _ in 0..[0, 0, 1, 1, 2, 3][dice.below(6)] {
         let one = &EXTRAS[dice.below(EXTRAS.len())];
-        if !extras.iter().any(|other| other.role == one.role) {
+        if !extras.iter().any(|other| other.part == one.part) {
             extras.push(one);
         }
     }
