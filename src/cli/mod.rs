@@ -1,6 +1,4 @@
 //! The command line: what was typed becomes settings, a command runs, and its outcome becomes an exit code.
-//!
-//! One file per command. Each has an `Args` and a `run`.
 
 mod child;
 mod commands;
@@ -26,28 +24,10 @@ use tracing_subscriber::prelude::*;
 use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
-use commands::abort;
-use commands::apply;
-use commands::balancer;
-use commands::completions_and_man;
-use commands::demo;
-use commands::history;
-use commands::init;
-use commands::lint;
-use commands::lock;
-use commands::mcp;
-use commands::migrate;
-use commands::plan;
-use commands::purge;
-use commands::report;
-use commands::restore;
-use commands::resume;
-use commands::rules;
-use commands::sandbox;
-use commands::status;
-use commands::upgrade;
-use commands::uses;
-use commands::verify;
+use commands::{
+    abort, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, plan, purge, report,
+    restore, resume, rules, sandbox, status, upgrade, uses, verify,
+};
 use terminal::output;
 
 /// Changes the schema of a MariaDB Galera cluster without stopping it.

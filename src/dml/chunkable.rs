@@ -1,4 +1,4 @@
-//! The list of row changes that leave the same rows in parts as they do whole. What is not on it is never divided.
+//! The list of row changes that leave the same rows in chunks as they do whole. What is not on it is never divided.
 //!
 //! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys. So:
 //! - the statement changes one table, and has no LIMIT, ORDER BY, GROUP BY, DISTINCT, aggregate or derived table: each of these looks

@@ -1,4 +1,4 @@
-//! A statement on one range of keys at a time.
+//! A backfill in chunks: the statement on one range of keys at a time.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ pub struct KeyColumn {
     pub kind: KeyKind,
 }
 
-/// How a statement is run in parts along a primary key.
+/// How a statement is run in chunks along a primary key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunks {
     /// The table whose key it is.
@@ -70,7 +70,7 @@ pub struct Chunks {
     pub in_order: bool,
 }
 
-/// How `change`, which was read from `sql`, can be run in parts, or why it cannot. `table` is the one that divides it.
+/// How `change`, which was read from `sql`, can be run in chunks, or why it cannot. `table` is the one that divides it.
 ///
 /// # Errors
 /// The reason, as a part of a sentence.

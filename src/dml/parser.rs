@@ -1,4 +1,4 @@
-//! The full parser, and the parts of its trees that several readers need.
+//! sqlparser, and the parts of its trees that several readers need.
 
 use sqlparser::ast::{Assignment, AssignmentTarget, ObjectName, Statement, TableFactor, TableWithJoins};
 use sqlparser::dialect::MySqlDialect;

@@ -1,4 +1,4 @@
-//! What a text takes from its session, and what it leaves there.
+//! The variables and last values that a text takes from its session, and leaves there.
 
 use std::collections::BTreeSet;
 

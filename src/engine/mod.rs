@@ -1,8 +1,8 @@
 //! Brings the edges together: carries out what the run machine asks for, and owns time-outs and signals.
 //!
-//! [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the effects of one
-//! [`Machine`](crate::run::Machine) and emit [`Event`](crate::event::Event)s. [`runtime::journal_writer::JournalWriter`] is the lease and the journal
-//! for whoever changes the cluster in another way.
+//! Its folders are layers, and each uses only those before it: `runtime`, `scratch`, `usage`, `planner`, `apply`, then
+//! `migrate`, `upgrade` and `commands`. [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the
+//! effects of one [`Machine`](crate::run::Machine) and emit [`Event`](crate::event::Event)s.
 
 mod apply;
 pub mod commands;

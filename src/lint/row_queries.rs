@@ -1,4 +1,4 @@
-//! What the rows that are there must answer before a statement can succeed on them.
+//! The row checks that a finding offers: queries for rows on which a statement would fail.
 
 use std::sync::Arc;
 

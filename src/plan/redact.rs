@@ -1,4 +1,4 @@
-//! What must not leave a plan, neither for people nor into the journal.
+//! Takes secrets out of a plan, for people and for the journal.
 
 use super::{Plan, PlannedStatement, Watch};
 use crate::ddl::Reason;

@@ -123,7 +123,7 @@ pub struct Sweep {
     pub all: Vec<usize>,
     /// What is sent.
     pub sql: String,
-    /// How it is run in parts.
+    /// How it is run in chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<Chunks>,
 }
@@ -156,7 +156,7 @@ pub struct ShadowColumn {
     pub triggers: Vec<GuardObject>,
     /// Fills the hidden columns where they are not in step.
     pub fill: String,
-    /// How that is run in parts.
+    /// How that is run in chunks.
     pub parts: Chunks,
     /// Swaps the names.
     pub swap: String,
@@ -623,7 +623,7 @@ pub struct ServerChoice {
 pub struct RowWork {
     /// Statements with the same number are one transaction; it is the index of the first of them.
     pub unit: usize,
-    /// How it can be run in parts, along a primary key.
+    /// How it can be run in chunks, along a primary key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<Chunks>,
     /// It needs what an earlier statement of its session left.
@@ -632,7 +632,7 @@ pub struct RowWork {
     /// The BEGIN of the transaction that the file has around it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<usize>,
-    /// So many rows fit the policy as one write set. With more it runs in parts.
+    /// So many rows fit the policy as one write set. With more it runs in chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_up_to: Option<u64>,
     /// It may change more rows than one write set should ever hold.

@@ -344,7 +344,7 @@ impl Machine {
             Action::Toi { .. } => {
                 state.blame(fault);
                 state.now.surveyed = false;
-                // Some nodes may hold it all the same: the survey finds out, and whether the way back is open.
+                // Some nodes may hold it all the same: the survey finds out, and whether the rollback is open.
                 state.goal = if state.goal == Goal::Forward { Goal::Back } else { Goal::Stop };
             }
             _ => {

@@ -1,4 +1,4 @@
-//! Whether a run goes back or stops.
+//! Whether a run that has failed is rolled back, or stops.
 
 use super::method_state::MethodState;
 use super::plan::RunStatement;

@@ -9,6 +9,8 @@ use foldhash::HashMap;
 pub(crate) enum Function {
     /// Makes one row of many.
     Aggregate,
+    /// Is called without parentheses, too.
+    Bare,
     /// Says who runs the statement.
     Caller,
     /// Reads the clock. A replicated statement carries the time of its start along, in whole seconds.
@@ -46,12 +48,15 @@ const FUNCTIONS: &[(&[Function], &str)] = &[
     (&[Aggregate, Harmless, NotInDefinitions, ReadsOnly], "avg count group_concat max min sum"),
     (&[Aggregate, NotInDefinitions, ReadsOnly], "bit_and bit_or bit_xor json_arrayagg json_objectagg stddev variance"),
     (&[Aggregate, ReadsOnly], "std stddev_pop stddev_samp var_pop var_samp"),
-    (&[Caller, NotStored, OfTheRun, OneValue, Volatile], "current_role current_user session_user user"),
+    (&[Bare, Caller, NotStored, OfTheRun, OneValue, Volatile], "current_role current_user"),
+    (&[Bare, Clock, NotStored, OneValue, UsesZone, Volatile],
+        "current_date current_time current_timestamp localtime localtimestamp"),
+    (&[Bare, Clock, NotStored, OneValue, Volatile], "utc_date utc_time"),
+    (&[Bare, Clock, NotStored, ReadsOnly, Volatile], "utc_timestamp"),
+    (&[Bare, NotStored, ReadsOnly, UsesZone, Volatile], "sysdate"),
+    (&[Caller, NotStored, OfTheRun, OneValue, Volatile], "session_user user"),
     (&[Caller, NotStored, OneValue, Volatile], "connection_id system_user"),
-    (&[Clock, NotStored, OneValue, UsesZone, Volatile],
-        "curdate current_date current_time current_timestamp curtime localtime localtimestamp now"),
-    (&[Clock, NotStored, OneValue, Volatile], "utc_date utc_time"),
-    (&[Clock, NotStored, ReadsOnly, Volatile], "utc_timestamp"),
+    (&[Clock, NotStored, OneValue, UsesZone, Volatile], "curdate curtime now"),
     (&[Clock, OneValue, UsesZone, Volatile], "unix_timestamp"),
     (&[Harmless, LooksBack, ReadsOnly, Volatile], "lastval"),
     (&[Harmless, NotInDefinitions], "is_free_lock is_used_lock"),
@@ -67,7 +72,6 @@ const FUNCTIONS: &[(&[Function], &str)] = &[
     (&[NotStored, OfTheRun, OneValue, Volatile], "database schema"),
     (&[NotStored, OneValue], "date_format dayname"),
     (&[NotStored, OneValue, UsesZone], "from_unixtime"),
-    (&[NotStored, ReadsOnly, UsesZone, Volatile], "sysdate"),
     (&[NotStored, ReadsOnly, Volatile], "sys_guid uuid_short"),
     (&[NotStored, Volatile], "random_bytes"),
     (&[OneValue, SeesSpaces],

@@ -39,8 +39,8 @@ pub use span::Span;
 pub(crate) use span::spliced;
 pub use split::{Content, Piece, Pieces, Script, split};
 pub use statement::{ClientCommand, Statement};
+pub use stored_program::body::body;
 pub(crate) use stored_program::statement::{ProcedureHead, ProgramStatement};
-pub use stored_program::statements::body;
 pub use stored_program::tree::{Block, Program, Step, program};
 pub use table_name::TableName;
 pub(crate) use token_list::{

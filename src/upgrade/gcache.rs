@@ -1,4 +1,4 @@
-//! Will a node come back by incremental transfer, or would it need a full one?
+//! Whether the write-set cache lasts for an incremental transfer, or a node would need a full one.
 
 use serde::{Deserialize, Serialize};
 

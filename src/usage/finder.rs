@@ -1,7 +1,6 @@
 //! Finds which of many queries uses a thing.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Serialize;
 

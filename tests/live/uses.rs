@@ -6,7 +6,7 @@ use std::path::Path;
 use galera_schema::plan::facts::TableName;
 use galera_schema::sandbox::{Error, Node, Options, Scoped};
 use galera_schema::sql::{Dialect, ServerVersion, quote_text};
-use galera_schema::usage::{Known, Reading, Thing, references};
+use galera_schema::usage::{Known, Reading, Thing, uses};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! The door of an empty node, and the way back.
+//! Puts a drained and empty server into maintenance, and takes it out again.
 //!
 //! A drain is no closed door: a `use-server` rule, a cookie or a stick table's entry sends sessions to any server that
 //! is not stopped (`process_server_rules` and `sticking_rule_find_target` in HAProxy's `stream.c`). Maintenance stops

@@ -11,15 +11,14 @@ use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Journal, Offline};
 use crate::ddl::model::Catalog;
 use crate::ddl::{ServerProfile, Term};
-use crate::engine;
 use crate::engine::commands::calibrate::calibrate;
 use crate::engine::planner::{self, Planned, unreadable};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
-use crate::report;
 use crate::run::OpenRun;
 use crate::sql::{ServerVersion, Source};
+use crate::{engine, report};
 
 /// Says, statement by statement, what the server will do, which method, what it will cost and why.
 ///

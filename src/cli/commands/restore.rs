@@ -8,15 +8,14 @@ use crate::cli::terminal::{output, screen};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::Kept;
-use crate::engine;
 use crate::engine::commands::keep_dropped::{kept, restoring};
 use crate::engine::planner::{self, Request};
 use crate::engine::usage::asked;
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::report;
 use crate::run::{Ending, Outcome};
 use crate::sql::{Dialect, ServerVersion};
+use crate::{engine, report};
 
 /// Brings back what was dropped with `keep_dropped`, with its data.
 ///

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::activity;
-use super::unseen;
+use super::{activity, unseen};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
 use crate::plan::{Grant, UTC_OFFSETS};

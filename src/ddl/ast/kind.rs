@@ -157,6 +157,13 @@ kinds! {
 }
 
 impl Kind {
+    /// Whether all that such a statement does shows on the table, view or sequence that it names, unless it renames that.
+    pub(crate) fn is_on_one_table(self) -> bool {
+        matches!(self, Self::CreateTable | Self::AlterTable | Self::CreateIndex | Self::DropIndex)
+            || matches!(self, Self::OptimizeTable | Self::AnalyzeTable | Self::RepairTable | Self::TruncateTable)
+            || matches!(self, Self::CreateView | Self::AlterView | Self::CreateSequence | Self::AlterSequence)
+    }
+
     /// Whether a statement makes or removes a trigger.
     pub(crate) const fn is_of_trigger(self) -> bool {
         matches!(self, Self::CreateTrigger | Self::DropTrigger)

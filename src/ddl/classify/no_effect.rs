@@ -1,4 +1,4 @@
-//! What is written, taken, and does nothing.
+//! Clauses that the server accepts and ignores.
 
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, KeyDef, Operation, Statement};

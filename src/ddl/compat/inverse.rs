@@ -1,4 +1,4 @@
-//! The clauses of ALTER TABLE that lead from one form of a table to another: for the way back, and for the repair of a node.
+//! The clauses of ALTER TABLE that lead from one form of a table to another: for the rollback, and for the repair of a node.
 
 use super::render::{self, definition, own_checks, qualified};
 use crate::ddl::ast::KeyType;

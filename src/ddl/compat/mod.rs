@@ -30,11 +30,10 @@ pub use rejected_writes::{Rejection, Writes};
 pub use repair::repair_table;
 pub use rollback::{Rollback, rollback};
 
-use super::KEPT_PREFIX;
 use super::ast::{Body, CreateSource, Kind, Operation, Statement};
 use super::model::{Applied, Table};
 use super::profile::ServerProfile;
-use super::{Compatibility, Flow, Reason};
+use super::{Compatibility, Flow, KEPT_PREFIX, Reason};
 use column_types::Limit;
 use render::qualified;
 use sides::Sides;

@@ -1,4 +1,4 @@
-//! Definitions as text, for the way back and for what is kept of a drop.
+//! Definitions as text, for the rollback and for what is kept of a drop.
 
 use crate::ddl::ast::{BaseType, GeneratedKind, IndexType, KeyType, ReferentialAction};
 use crate::ddl::model::{Column, ColumnDefault, ForeignKey, Key, Table, Visibility};

@@ -1,4 +1,4 @@
-//! The words with which a trigger refuses a row.
+//! The SIGNAL with which a guard trigger refuses a row.
 
 use crate::sql::quote_text;
 

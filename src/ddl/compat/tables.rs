@@ -3,10 +3,8 @@
 //! Measured on a live cluster (`tests/live/compat.rs`); what was not measured is taken from the
 //! server's source (section 4 there) and judged on the safe side.
 
-use super::columns;
-use super::guard;
-use super::keys;
 use super::sides::{Sides, UNTIL};
+use super::{columns, guard, keys};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::GeneratedKind;
@@ -170,9 +168,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
     }
     let own_value = match &new.default {
         ColumnDefault::Now => true,
-        ColumnDefault::Expression { volatile, text, columns, .. } => {
-            *volatile || !columns.is_empty() || volatile_text(text)
-        }
+        ColumnDefault::Expression { volatile, columns, .. } => *volatile || !columns.is_empty(),
         ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_) => false,
     };
     if own_value || new.on_update_now {
@@ -205,32 +201,6 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
     }
     let text = format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", new.name);
     sides.kept(reason_code::NEW_COLUMN_UNUSED, text, guard::unused(new));
-}
-
-fn volatile_text(text: &str) -> bool {
-    let text = text.to_ascii_lowercase();
-    [
-        "uuid",
-        "rand(",
-        "now(",
-        "current_",
-        "sysdate",
-        "nextval",
-        "next value",
-        "localtime",
-        "curdate",
-        "curtime",
-        "unix_timestamp",
-        "utc_",
-        "user(",
-        "connection_id",
-        "sys_guid",
-        "random_bytes",
-        "lastval",
-        "setval",
-    ]
-    .iter()
-    .any(|word| text.contains(word))
 }
 
 fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {

@@ -6,10 +6,8 @@
 use std::collections::HashSet;
 
 use super::build::{PendingKey, foreign, json_check, numbered, partition};
-use super::charset;
-use super::resolve;
 use super::table::same_name;
-use super::{Column, ColumnDefault, ColumnId, HiddenDocId, Partition, Settings, Table, Visibility};
+use super::{Column, ColumnDefault, ColumnId, HiddenDocId, Partition, Settings, Table, Visibility, charset, resolve};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{
     AlterTable, ColumnDef, ColumnKey, ColumnPosition, Ident, KeyType, Operation, PartitionOp, TableOption,

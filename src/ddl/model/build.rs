@@ -1,12 +1,10 @@
 //! CREATE TABLE to a table.
 
-use super::resolve;
 use super::table::same_name;
 use super::{
-    Check, Column, ColumnDefault, ColumnId, ColumnType, ForeignKey, HiddenDocId, KeyPart, Partition, Partitioning,
-    Period, Settings, Table, TableOptions, Versioning, Visibility,
+    Check, Column, ColumnDefault, ColumnId, ColumnType, ForeignKey, HiddenDocId, Key, KeyPart, Partition, Partitioning,
+    Period, Settings, Table, TableOptions, Versioning, Visibility, charset, resolve,
 };
-use super::{Key, charset};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{
     BaseType, CheckDef, ColumnDef, ColumnKey, CreateSource, CreateTable, Expr, ForeignKeyDef, Ident, KeyDef, KeyType,

@@ -1,7 +1,7 @@
 //! Expressions: where they end, and what they refer to.
 
 use crate::ddl::ast::{DefaultValue, Expr, ExprFacts, Ident};
-use crate::sql::{Cursor, Token, TokenKind};
+use crate::sql::{Cursor, Function, Token, TokenKind};
 
 /// Words that stand in expressions and are neither columns nor, before a parenthesis, functions.
 const OPERATORS: &[&str] = &[
@@ -115,21 +115,6 @@ const UNITS: &[&str] = &[
     "YEAR_MONTH",
 ];
 
-/// Functions that are called without parentheses.
-const BARE_FUNCTIONS: &[&str] = &[
-    "CURRENT_DATE",
-    "CURRENT_ROLE",
-    "CURRENT_TIME",
-    "CURRENT_TIMESTAMP",
-    "CURRENT_USER",
-    "LOCALTIME",
-    "LOCALTIMESTAMP",
-    "SYSDATE",
-    "UTC_DATE",
-    "UTC_TIME",
-    "UTC_TIMESTAMP",
-];
-
 /// Synonyms of CURRENT_TIMESTAMP.
 const NOW: &[&str] = &["CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP", "NOW"];
 
@@ -177,7 +162,7 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
                     call(&mut facts, &name.to_ascii_lowercase());
                     in_sequence = is_one_of(name, &["NEXTVAL", "LASTVAL", "SETVAL"]);
                 } else if keyword || typed || charset || introducer || punct(index + 1, b'.') {
-                } else if !dotted && is_one_of(name, BARE_FUNCTIONS) {
+                } else if !dotted && Function::Bare.has(name) {
                     call(&mut facts, &name.to_ascii_lowercase());
                 } else if !dotted && is_unit(text, tokens, index) {
                 } else if is_one_of(name, &["NEXT", "PREVIOUS"]) && word(index + 1, "VALUE") {

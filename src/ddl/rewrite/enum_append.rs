@@ -1,4 +1,4 @@
-//! Members that come into an ENUM or SET between the old ones, and what they could do at the end.
+//! New members in the middle of an ENUM or SET, written at its end instead.
 //!
 //! A row holds the number of a member. A member in between moves the numbers of those after it, so every row is
 //! rewritten, and no row crosses between old and new list; a member at the end leaves all of them where they are.

@@ -1,5 +1,5 @@
-//! A column gets another type without a copy of its table. A new column stands hidden beside it, is filled, and takes its name; the old
-//! one goes. Each of the three statements changes definitions only.
+//! A column gets another type without a copy of its table. A shadow column is backfilled beside it and takes its name;
+//! the old one goes. Each of the three statements changes definitions only.
 //!
 //! The second one swaps the names of both columns. A trigger that fills one from the other stays valid through it, so no write is lost
 //! between the two (tried on 10.11.19; `tests/live/new_column.rs` holds it).

@@ -12,17 +12,15 @@ pub(crate) mod tool_request;
 
 use serde_json::{Value, json};
 
-use super::Signals;
-use super::migrate::ToolRequest;
 use super::runtime::active_run::ActiveRun;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
 use super::runtime::pools;
+use super::{Listener, Signals};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
-use crate::engine::Listener;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{NO_BALANCER, Plan};
@@ -32,6 +30,7 @@ use context::Context;
 use executor::Executor;
 use nodes::Nodes;
 use step::{binlog, write_watch};
+use tool_request::ToolRequest;
 
 /// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
 /// nodes becomes the one in which they are best drained. Changes nothing.

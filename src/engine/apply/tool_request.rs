@@ -1,5 +1,5 @@
-//! Statements in TOI that go out in the session of the client who asked for them: its account is the definer of what it
-//! makes, its locks do not stand in its own way, and the answer is the server's own.
+//! What a run under `schema migrate` has of its client. Statements in TOI go out in that client's session: its account
+//! is the definer of what it makes, its locks do not stand in its own way, and the answer is the server's own.
 
 use std::sync::{Arc, PoisonError};
 

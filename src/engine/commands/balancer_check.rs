@@ -1,4 +1,4 @@
-//! A drain and the way back, without anything in between: what a roll would cost at the balancers.
+//! `schema balancer check`: a drain and the return to rotation, with nothing in between.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,11 @@ use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
-use crate::engine::Listener;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::drain;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::open_run::refuse_open;
-use crate::engine::runtime::reporter::report_without_run;
+use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::engine::runtime::signals::Signals;
 use crate::event::{Event, Seconds};
 use crate::failure::{ExitCode, Failure};

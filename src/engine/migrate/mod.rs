@@ -12,7 +12,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-pub(super) use super::apply::tool_request::{ClientSession, RowsLeft, ToolRequest};
 use already_applied::{CompletedChange, Repeats};
 use locks::TableLocks;
 use refusal::{ClientError, ErrorSource, NOT_ALLOWED};
@@ -21,18 +20,18 @@ pub(crate) use unreplicated::unreplicated_names;
 
 use super::apply::apply_for;
 use super::apply::session::saved_values::{NAMES, SavedValues};
+use super::apply::tool_request::{ClientSession, RowsLeft, ToolRequest};
 use super::planner::{self, Request};
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
-use super::runtime::reporter::report_without_run;
+use super::runtime::reporter::{Listener, report_without_run};
 use super::{Signals, Way};
 use crate::cluster::journal::{Journal, NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::{Address, Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{BackendConnection, Change, Endpoint, Lock, Reply};
-use crate::engine::Listener;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;

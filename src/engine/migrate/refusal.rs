@@ -5,10 +5,9 @@ use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, PlannedStatement, shell_word};
-use crate::reason_code;
 use crate::run::Ending;
-use crate::server_error;
 use crate::sql::{Dialect, may_hold_secret};
+use crate::{reason_code, server_error};
 
 /// The longest text that clients keep of an error, with room to spare.
 const LONGEST: usize = 500;

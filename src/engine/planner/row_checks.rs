@@ -1,4 +1,4 @@
-//! Asks the rows, on a node that can spare it and within a time limit.
+//! Runs the row checks, on a node that can spare it and within a time limit.
 
 use std::time::Instant;
 

@@ -1,11 +1,10 @@
 //! What every command works with that takes nodes out of rotation: `apply`, `upgrade` and `balancer check`.
 
 use super::journal_writer::JournalWriter;
-use super::reporter::Reporter;
+use super::reporter::{Listener, Reporter};
 use super::sampler::Sampler;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
-use crate::engine::Listener;
 use crate::report::track::Leg;
 
 /// A run that holds the lease.

@@ -1,4 +1,4 @@
-//! Looking at the nodes.
+//! Reads the state of a node during a run: its provider, its schema, and what it is busy with.
 
 use std::collections::BTreeMap;
 

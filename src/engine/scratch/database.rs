@@ -11,7 +11,7 @@ use crate::server_error;
 use crate::sql::{Dialect, Token, replaced, tokens};
 use crate::verify::SCRATCH_PREFIX;
 
-/// Drops what a twin has left whose process was killed. Names end in the number of the session that made them.
+/// Drops the scratch databases of a process that was killed. Names end in the number of the session that made them.
 pub(crate) async fn clean(connector: &Connector) {
     if connector.is_read_only() {
         return;

@@ -1,5 +1,5 @@
-//! The whole migration is played once on empty copies of the tables concerned, on one node. The server itself says what it
-//! refuses, how it runs each statement and what that leaves, before anything has changed.
+//! The whole migration is rehearsed once on empty copies of the tables concerned, on one node. The server itself says
+//! what it refuses, how it runs each statement and what that leaves, before anything has changed.
 //!
 //! What rows or the history of a table decide (instantly added columns, hidden full-text columns, duplicates) an empty
 //! copy cannot show; the rules know that. Where both speak, the more expensive answer counts.
@@ -15,9 +15,8 @@ use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Level, ServerChoice, StatementRole};
-use crate::reason_code;
-use crate::server_error;
 use crate::sql::{Dialect, hex_text};
+use crate::{reason_code, server_error};
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: more is needed than was asked for.
 const NEEDS_MORE: [u16; 2] =

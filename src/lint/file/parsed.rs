@@ -28,8 +28,7 @@ use crate::lint::stall::Wait;
 use crate::lint::stats::TableSize;
 use crate::migration::{Direction, Migration};
 use crate::plan::{Job, forbids_duplicates};
-use crate::reason_code;
-use crate::sql;
+use crate::{reason_code, sql};
 
 /// Waits until the files before have been followed, and gives the tables that they leave to what it is given. Called once.
 pub type HistoryAccess<'t> = &'t mut dyn FnMut(&mut dyn FnMut(&mut History));

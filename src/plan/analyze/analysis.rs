@@ -1,4 +1,4 @@
-//! A statement as it was read and judged, before a way is chosen for it.
+//! A statement as it was parsed and judged, before its method is chosen.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ pub struct DataConcerned {
 pub struct RowChangeFacts {
     /// How it is run, where it changes rows.
     pub rows: Option<RowWork>,
-    /// Why a change of rows cannot be run in parts.
+    /// Why a change of rows cannot be run in chunks.
     pub whole: Option<String>,
     /// It changes few rows, by its text or by the server's own estimate.
     pub few: bool,

@@ -71,24 +71,8 @@ fn repeatable(tree: &Statement) -> bool {
 /// Whether the statement may change objects of its database that are not among its tables: a routine, a trigger, or a table under
 /// a new name.
 fn reaches_others(tree: &Statement) -> bool {
-    use Kind as K;
-    let on_tables = matches!(
-        tree.kind,
-        K::AlterTable
-            | K::CreateIndex
-            | K::DropIndex
-            | K::CreateTable
-            | K::OptimizeTable
-            | K::AnalyzeTable
-            | K::RepairTable
-            | K::TruncateTable
-            | K::CreateView
-            | K::AlterView
-            | K::CreateSequence
-            | K::AlterSequence
-    );
     let renames = |operation: &&Operation| matches!(operation, Operation::RenameTable(_) | Operation::Opaque);
-    !on_tables || matches!(tree.body, Body::Opaque) || tree.operations().iter().any(renames)
+    !tree.kind.is_on_one_table() || matches!(tree.body, Body::Opaque) || tree.operations().iter().any(renames)
 }
 
 /// Rows go, or change places: an exchange that is repeated is undone.

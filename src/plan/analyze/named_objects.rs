@@ -1,4 +1,4 @@
-//! What statements name.
+//! The tables and databases that statements name, so that they can be looked up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 //!
 //! A replay sends the user's own UPDATEs, in their order, with the keys of these rows added. It gives a row what it would have got had the
 //! client come first, and overwrites nothing of the client's, where
-//! - each UPDATE may run in parts, and needs nothing of its session but the same settings as the others;
+//! - each UPDATE may run in chunks, and needs nothing of its session but the same settings as the others;
 //! - they set only columns that the migration has added, and these begin as they did the first time ([`replayed`]); or one column, in rows
 //!   where it is NULL ([`filled`]);
 //! - no other statement has changed what they read, or has read what they set.

@@ -17,7 +17,7 @@ pub(crate) fn locked(analyses: &mut [Analysis], today: &Catalog) {
         let end = (start + 1..analyses.len()).find(|at| unlocks(&analyses[*at]));
         let under = &analyses[start + 1..end.unwrap_or(analyses.len())];
         let mut working = under.iter().filter(|analysis| rests_on_lock(analysis));
-        // One statement is atomic by itself, unless it runs in parts.
+        // One statement is atomic by itself, unless it runs in chunks.
         let needed = match (working.next(), working.next()) {
             (Some(only), None) => only.role == StatementRole::Rows,
             (first, _) => first.is_some(),

@@ -1,4 +1,4 @@
-//! Row changes in a migration: which statements run in one transaction, and which may run in parts.
+//! Row changes in a migration: which statements run in one transaction, and which may run in chunks.
 
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};

@@ -1,4 +1,4 @@
-//! Columns that get another type beside the old ones, on all nodes at once: what a run needs for it.
+//! What a run needs to change columns by shadow columns: statements, triggers, backfill and proof.
 
 use super::pt_osc::{irregular_values, time_zone};
 use crate::ddl::ast::Statement;

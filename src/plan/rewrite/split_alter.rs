@@ -1,4 +1,4 @@
-//! A statement for which the policy has no way as it stands may have one in parts: these run then in its place.
+//! Splits an ALTER TABLE for which the policy has no method into statements that each have one.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Row changes: one action that can be repeated, and that has no way back.
+//! Row changes: one action that can be repeated, and that has no rollback.
 
 use super::Steps;
 use crate::run::method_state::Rows;

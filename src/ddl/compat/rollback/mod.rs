@@ -1,4 +1,4 @@
-//! The way back from a statement that was run.
+//! The rollback of a statement that was run.
 
 mod partitions;
 
@@ -62,7 +62,7 @@ fn with(sql: String, text: &str) -> Rollback {
     Rollback { sql: Some(sql), text: text.to_owned(), destroys: Vec::new(), copies: false }
 }
 
-/// The way back from `statement`, which was parsed from `text`. `database` is the default database in force.
+/// The rollback of `statement`, which was parsed from `text`. `database` is the default database in force.
 pub fn rollback(statement: &Statement, text: &str, applied: &Applied, database: Option<&str>) -> Option<Rollback> {
     let name = |name: &ObjectName| qualified(name.database_or(database), &name.name.value);
     match &statement.body {
@@ -198,7 +198,7 @@ fn only_by_hand(operation: &Operation) -> Option<&'static str> {
     })
 }
 
-/// Whether the way back drops columns of a versioned table.
+/// Whether the rollback drops columns of a versioned table.
 fn drops_own_period(applied: &Applied) -> bool {
     let versioned = |table: &Table| table.versioning.is_some();
     applied.after.as_deref().is_some_and(has_own_period) && !applied.before.as_deref().is_some_and(versioned)

@@ -1,4 +1,4 @@
-//! The way back from a change of partitions.
+//! The rollback of a change of partitions.
 
 use crate::ddl::Lost;
 use crate::ddl::model::{Partition, Partitioning, Table};

@@ -1,4 +1,4 @@
-//! NEW-COLUMN: a column is filled beside the old one, and takes its name.
+//! NEW-COLUMN: a shadow column is backfilled beside the old one, and takes its name.
 //!
 //! The rows are filled first. Then triggers on all nodes keep the two columns in step, also over the swap of their names, so no write is lost
 //! on the way. A run that was killed goes on where it was.

@@ -8,7 +8,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::triggers;
-use crate::engine::migrate::ClientSession;
+use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind};

@@ -1,4 +1,4 @@
-//! Questions to all rows before a shadow column or a table copy is filled, and before it is swapped in.
+//! Compares the values of all rows before a shadow column or a table copy is filled, and before it is swapped in.
 
 use std::time::Duration;
 

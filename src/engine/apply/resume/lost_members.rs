@@ -1,4 +1,5 @@
-//! What went away for good while a run was open. Only a person can know that; the run then ends without it.
+//! Nodes and balancers that went away for good while a run was open. Only a person can know that; the run then ends
+//! without them.
 
 use crate::cluster::Connector;
 use crate::engine::runtime::node_state::provider;

@@ -1,4 +1,4 @@
-//! What another process left of a run.
+//! A stopped run as the journal holds it, also where an earlier version wrote it.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::balancer::FleetSaved;
-use crate::ddl::ast::Kind;
 use crate::engine::apply::step::gtid::Reserved;
 use crate::engine::runtime::journal_writer::FoundRun;
 use crate::failure::{ExitCode, Failure};
@@ -101,15 +100,11 @@ impl StoredRun {
 /// The plan of a run. Its fingerprints in the journal must be compared with those of the same objects. Format 1 does not say
 /// which: it took the whole database, except for statements on one table.
 fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
-    use Kind::*;
     let mut plan = Plan::deserialize(stored)?;
     for (at, statement) in plan.statements.iter_mut().enumerate() {
         if stored["statements"][at].get("reaches_others").is_none() {
-            let on_one_table = matches!(statement.effect.kind, CreateTable | AlterTable | CreateIndex | DropIndex)
-                || matches!(statement.effect.kind, OptimizeTable | AnalyzeTable | RepairTable | TruncateTable)
-                || matches!(statement.effect.kind, CreateView | AlterView | CreateSequence | AlterSequence);
             let may_rename = statement.clauses().any(|clause| matches!(clause, "rename_table" | "rename" | "opaque"));
-            statement.idempotence.reaches_others = !on_one_table || may_rename;
+            statement.idempotence.reaches_others = !statement.effect.kind.is_on_one_table() || may_rename;
         }
     }
     Ok(plan)

@@ -1,4 +1,4 @@
-//! The rows, asked while a conversion window is open: whether a value has come that only one of the two schemas can hold.
+//! While a conversion window is open, looks for values that only one of the two schemas can hold.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

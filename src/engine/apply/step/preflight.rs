@@ -1,5 +1,5 @@
-//! Whether the cluster can spare a node now: the checks of the stage before each node. A roll may take hours, and what the
-//! plan saw when it began need not hold any more.
+//! The preflight before each node: whether the cluster can spare it now. A roll may take hours, and what the plan saw
+//! when it began need not hold any more.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How many rows a part of a long change has, and how long the clients have the cluster to themselves after it.
+//! How many rows a chunk of a backfill has, and how long the clients have the cluster to themselves after it.
 
 use std::time::Duration;
 

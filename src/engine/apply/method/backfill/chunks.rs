@@ -1,4 +1,4 @@
-//! One statement, part after part along the primary key.
+//! One statement, chunk after chunk along the primary key.
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //!
 //! Each transaction writes a mark beside the journal. A run that was killed, or whose COMMIT was not answered, finds the mark
 //! or does not, and knows. A statement is sent as it is written, unless it is too large for the policy or loses against clients:
-//! then it runs in parts along the primary key, and its mark says how far it is.
+//! then it runs in chunks along the primary key, and its mark says how far it is.
 
 pub(crate) mod chunk_size;
 mod chunks;
@@ -25,7 +25,7 @@ use crate::dml::{UpdateShape, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::write_watch;
-use crate::engine::migrate::RowsLeft;
+use crate::engine::apply::tool_request::RowsLeft;
 use crate::engine::planner::looks_at_few;
 use crate::event::Event;
 use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
@@ -35,7 +35,7 @@ use crate::sql::without_secrets;
 
 /// How often a transaction is tried that loses against clients.
 const TRIES: u32 = 20;
-/// How often, where it could run in parts instead.
+/// How often, where it could run in chunks instead.
 const TRIES_WHOLE: u32 = 2;
 /// So many rows are one transaction where the plan does not say it.
 const FEW: u64 = ONE_TRANSACTION / 10;

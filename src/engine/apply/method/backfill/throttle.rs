@@ -1,4 +1,4 @@
-//! Between two parts: waits until the nodes can take the next one.
+//! Throttles a backfill: between two chunks it waits until the nodes can take the next one.
 
 use std::time::Duration;
 

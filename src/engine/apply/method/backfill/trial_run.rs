@@ -1,4 +1,4 @@
-//! Before a statement runs in parts, each part is tried and rolled back.
+//! Before a backfill runs in chunks, each chunk is tried and rolled back.
 //!
 //! A server takes a whole statement back when one row does not fit. Parts that have committed cannot be taken back, so such a row is
 //! looked for first. Nothing of this reaches another node.
