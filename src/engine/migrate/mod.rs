@@ -20,7 +20,7 @@ pub(crate) use unreplicated::unreplicated_names;
 
 use super::apply::apply_for;
 use super::apply::session::saved_values::{NAMES, SavedValues};
-use super::apply::tool_request::{ClientSession, RowsLeft, ToolRequest};
+use super::apply::tool_request::{ClientSession, ToolRequest};
 use super::planner::{self, Request};
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::node_state::provider;
