@@ -21,7 +21,7 @@ use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
 use crate::engine::runtime::reporter::NoSink;
-use crate::engine::{Listener, Signals, Way, upgrade};
+use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::report::track::{Board, Leg, legs};
 use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
@@ -176,14 +176,14 @@ async fn leave_out(
     })
 }
 
-/// Closes a run that was ended by hand, of an upgrade as well: every node must be in rotation and Synced, and hold the
-/// same schema where that was to change. Changes nothing but the journal and the run's own watches. `None` when no run is open.
+/// Closes a schema change that was ended by hand: every node must be in rotation and Synced, and hold the same schema.
+/// Changes nothing but the journal and the run's own watches. `None` when none is open.
 ///
 /// # Errors
 /// When a node is not what it should be (exit 3), or cannot be seen (exit 4).
 pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settings) -> Result<Option<String>, Failure> {
     let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
-        return upgrade::forget(connector, settings).await;
+        return Ok(None);
     };
     let PickedUp { left, fleet, .. } = match pick_up(&found, gone, connector, settings, false).await {
         Ok(picked_up) => picked_up,
