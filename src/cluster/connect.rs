@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use super::login::{Credentials, Login};
-use super::privileges::quoted_account;
+use super::missing_grant::quoted_account;
 use super::{ClusterError, Session};
 use crate::config::{Node, Settings, Timeouts};
 use crate::server_error;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::privileges::missing_grant;
+use super::missing_grant::missing_grant;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::server_error;
 

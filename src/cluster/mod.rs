@@ -14,7 +14,7 @@ pub mod facts;
 pub mod journal;
 pub mod lease;
 mod login;
-mod privileges;
+mod missing_grant;
 mod programs;
 mod rows;
 mod session;

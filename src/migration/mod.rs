@@ -8,8 +8,8 @@ mod history_system;
 mod marks;
 mod names;
 mod order;
+mod other_languages;
 mod placeholder;
-mod program;
 mod system;
 mod template;
 #[cfg(test)]
@@ -26,8 +26,6 @@ use self::names::PathFacts;
 pub use self::order::{Step, depth, histories};
 pub(crate) use self::order::{in_order, is_versioned, names_its_version, stands_alone, version_of};
 pub use self::placeholder::fill;
-pub(crate) use self::program::is_migration;
-pub use self::program::{Program, program};
 pub use self::system::Signs;
 pub(crate) use self::system::named_for;
 use self::template::Template;
@@ -35,6 +33,8 @@ pub use self::variants::replaced;
 use crate::sql::{self, ClientCommand, Content, Dialect, Lexer, Source, TokenKind};
 pub use history_system::Shown;
 pub(crate) use history_system::systems;
+pub(crate) use other_languages::is_migration;
+pub use other_languages::{Program, program};
 
 /// Which way a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::check::{Check, Subject};
+use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, crosses_redo_format, jump};

@@ -3,11 +3,11 @@
 //!
 //! `docs/upgrade.md` is the page to this room. The engine carries the steps out.
 
-mod check;
+mod check_names;
 mod checks;
+mod error_log;
 mod gcache;
 mod known_bugs;
-mod log;
 mod machine;
 mod packages;
 mod plan;
@@ -21,10 +21,10 @@ mod surroundings;
 mod target;
 mod timers;
 
-pub(crate) use check::VerdictWord;
+pub(crate) use check_names::VerdictWord;
 pub(crate) use checks::forecast;
+pub(crate) use error_log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
 pub(crate) use gcache::TransferForecast;
-pub(crate) use log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
 pub(crate) use machine::{
     Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
 };

@@ -1,7 +1,7 @@
 //! What the packages offer, and which of them a node already has.
 
 use super::Target;
-use super::check::{Check, Subject};
+use super::check_names::{Check, Subject};
 use super::target::Runs;
 use crate::plan::check::Verdict;
 use crate::plan::facts::NodeFacts;

@@ -1,6 +1,6 @@
 //! What the cluster's votes say of a node that is taken away: does the rest stay primary, and would it bear a crash?
 
-use super::check::Check;
+use super::check_names::Check;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};
 use crate::plan::stays_primary;
 

@@ -3,7 +3,7 @@
 //! A port that is closed proves nothing. A server that is starting, or waits for a state transfer, has none open either,
 //! and one that is shutting down closes it long before its files.
 
-use super::log::{LogReading, read, was_shut_down};
+use super::error_log::{LogReading, read, was_shut_down};
 
 /// What a host shows of a server's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::table;
+use super::table_options;
 use crate::failure::Unseen;
 use crate::sql::quote_name;
 
@@ -136,7 +136,7 @@ impl Definition {
     pub fn shown(object: &Object, context: Vec<(String, String)>, show_create: &str) -> Self {
         let sql = qualified(object, show_create);
         let sql = match object.kind {
-            ObjectKind::Table => table::without_counter(&sql),
+            ObjectKind::Table => table_options::without_counter(&sql),
             // An event is enabled on the node where it was created and `DISABLE ON SLAVE` on the others, so that it runs once;
             // that is no difference.
             ObjectKind::Event => sql.replacen(" PRESERVE DISABLE ON SLAVE", " PRESERVE ENABLE", 1),

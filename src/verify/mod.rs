@@ -9,11 +9,11 @@ mod definition;
 mod leftover;
 mod repair;
 mod scope;
-mod table;
+mod table_options;
 
 pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
 pub use leftover::Leftover;
 pub use scope::Scope;
 pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES};
-pub(crate) use table::is_sequence;
+pub(crate) use table_options::is_sequence;

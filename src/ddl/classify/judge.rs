@@ -1,7 +1,7 @@
 //! One statement, judged.
 
+use super::algorithm_clause::{AddedClauses, InsertAt, place, with_guard};
 use super::decide::{self, decide};
-use super::execute::{AddedClauses, InsertAt, place, with_guard};
 use super::gather::{Change, gather, gather_unknown, reads_defaults};
 use super::system_time::{self, Cut};
 use super::{Moves, partition};

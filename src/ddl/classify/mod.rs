@@ -1,8 +1,8 @@
 //! What a server will really do with a statement: algorithm, lock, what it moves, and the text to send.
 
+mod algorithm_clause;
 mod data_movement;
 mod decide;
-mod execute;
 mod gather;
 mod judge;
 mod no_effect;
@@ -10,11 +10,11 @@ mod partition;
 mod system_time;
 #[cfg(test)]
 mod tests;
-pub(crate) mod types;
+pub(crate) mod type_change;
 
+pub(crate) use algorithm_clause::in_this_way;
 pub use data_movement::Moves;
-pub(crate) use execute::in_this_way;
 pub(crate) use gather::plain_text;
 pub use judge::{Judgement, judge};
 pub(crate) use no_effect::{FORMAT_AS_BEFORE, without_effect};
-pub(crate) use types::{TypeChange, compare};
+pub(crate) use type_change::{TypeChange, compare};

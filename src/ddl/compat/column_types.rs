@@ -5,7 +5,7 @@
 //! Each row of the tables here was seen on live clusters of 10.11 and 11.8 (`tests/live/compat/types.rs`).
 
 use crate::ddl::ast::BaseType;
-use crate::ddl::classify::types::capacity;
+use crate::ddl::classify::type_change::capacity;
 use crate::ddl::model::ColumnType;
 
 /// What becomes of a value on its way from a column of one type to one of the other, and back.

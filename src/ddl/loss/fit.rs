@@ -1,7 +1,7 @@
 //! Whether a column's new type holds every value of the old one, and what the server does with those that it does not.
 
 use crate::ddl::ast::BaseType;
-use crate::ddl::classify::types::capacity;
+use crate::ddl::classify::type_change::capacity;
 use crate::ddl::model::{ColumnType, bytes_per_character};
 
 /// What becomes of the values of a column whose type changes, once the rows are copied. Measured on 10.11.19

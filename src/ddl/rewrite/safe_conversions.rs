@@ -278,7 +278,7 @@ fn too_long(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String> {
     if is_plain && fit(old, new) == Fit::Whole && (counts_characters || old.charset == new.charset) {
         return None;
     }
-    let (characters, bytes) = crate::ddl::classify::types::capacity(new);
+    let (characters, bytes) = crate::ddl::classify::type_change::capacity(new);
     Some(if counts_characters {
         format!("CHAR_LENGTH({value}) > {characters}")
     } else {

@@ -19,6 +19,7 @@ type Number = (u16, &'static str);
 const NOT_SO: Number = (1845, "0A000");
 /// ER_LOCK_WAIT_TIMEOUT: not now.
 const NOT_NOW: Number = (1205, "HY000");
+/// ER_TABLEACCESS_DENIED_ERROR.
 pub(super) const NOT_ALLOWED: Number = (1142, "42000");
 const DUPLICATE: Number = (1062, "23000");
 const ORPHAN: Number = (1452, "23000");

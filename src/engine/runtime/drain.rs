@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::active_run::ActiveRun;
-use super::clients::{ProcessList, Unlisted};
 use super::node_state::provider;
+use super::process_list::{ProcessList, Unlisted};
 use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::event::Event;

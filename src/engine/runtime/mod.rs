@@ -1,7 +1,6 @@
 //! What every kind of run stands on: lease and journal, events and notifications, signals, drains, and the state of nodes.
 
 pub(crate) mod active_run;
-pub(crate) mod clients;
 pub(crate) mod drain;
 pub(crate) mod fingerprint;
 pub mod journal_writer;
@@ -9,6 +8,7 @@ pub(crate) mod node_state;
 pub(crate) mod notify;
 pub(crate) mod open_run;
 pub(crate) mod pools;
+pub(crate) mod process_list;
 pub(crate) mod pt_osc;
 pub(crate) mod recorder;
 pub(crate) mod reporter;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::clients::ProcessList;
+use super::process_list::ProcessList;
 use crate::balancer::{Client, Fleet, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::failure::Failure;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::observe::Everything;
-use super::schema::Fingerprints;
+use super::schema_fingerprint::Fingerprints;
 
 /// Variables that may hold secrets.
 const SECRET: &[&str] = &["wsrep_sst_auth", "ssl_passphrase", "password", "secret"];

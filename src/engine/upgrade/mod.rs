@@ -2,17 +2,17 @@
 
 mod bundle;
 mod drain;
+mod final_watch;
 mod forget;
 mod hosts;
 mod observe;
 mod restart;
 mod runner;
-mod schema;
+mod schema_fingerprint;
 mod shutdown;
 mod steps;
 mod survey;
 mod timers;
-mod watch;
 
 use std::pin::Pin;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::bundle::Bundle;
 use super::hosts::Hosts;
-use super::schema::Fingerprints;
+use super::schema_fingerprint::Fingerprints;
 use super::{Confirm, finished, observe, takes_out};
 use crate::cluster::facts::{glance, glance_all};
 use crate::cluster::{Connector, Node};

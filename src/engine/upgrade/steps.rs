@@ -6,7 +6,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::runner::{BEFORE, DIFFERED, Runner};
-use super::{observe, schema};
+use super::{observe, schema_fingerprint};
 use crate::cluster::facts::glance_all;
 use crate::event::{Event, UpgradeEvent};
 use crate::failure::sentence;
@@ -76,9 +76,9 @@ impl Runner<'_> {
     pub(super) async fn capture(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
-        let all = schema::read(self.connector).await?;
-        let differed = schema::differing(&all);
-        let mine = schema::of(all, name);
+        let all = schema_fingerprint::read(self.connector).await?;
+        let differed = schema_fingerprint::differing(&all);
+        let mine = schema_fingerprint::of(all, name);
         if !differed.is_empty() {
             self.hint(name, format!("The nodes differ already before this node's turn, in {}.", list(&differed)));
         }
@@ -208,16 +208,16 @@ impl Runner<'_> {
     }
 
     /// Compares all nodes. A schema change that is just arriving is waited for.
-    async fn verify_schema(&self, name: &str) -> Result<schema::Fingerprints, String> {
+    async fn verify_schema(&self, name: &str) -> Result<schema_fingerprint::Fingerprints, String> {
         let differed: Vec<String> =
             self.noted(name, DIFFERED).and_then(|value| serde_json::from_value(value.clone()).ok()).unwrap_or_default();
         let mut last = Vec::new();
         for _ in 0..10 {
-            let all = schema::read(self.connector).await?;
-            last = schema::differing(&all);
+            let all = schema_fingerprint::read(self.connector).await?;
+            last = schema_fingerprint::differing(&all);
             last.retain(|object| !differed.contains(object));
             if last.is_empty() {
-                return Ok(schema::of(all, name));
+                return Ok(schema_fingerprint::of(all, name));
             }
             sleep(3 * EVERY).await;
         }

@@ -235,11 +235,11 @@ impl<'c> StatementAnalyzer<'c> {
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = role == StatementRole::Change;
-        let in_place = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
+        let with_database = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
         let effect = StatementEffect {
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
-            names: tree.touched().iter().filter_map(|name| in_place(name)).collect(),
+            names: tree.touched().iter().filter_map(with_database).collect(),
             tables: tables_of(tree, database),
             operations: tree.clause_summaries(text),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },

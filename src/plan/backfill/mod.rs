@@ -5,12 +5,12 @@ mod history;
 mod locks;
 mod transactions;
 mod wanted_watches;
-mod watch;
+mod write_watch;
 
 pub(super) use history::RowHistory;
 pub(super) use locks::locked;
 pub(crate) use locks::locked_tables;
 pub(super) use transactions::{Transactions, divided, needs, tables, units};
 pub use wanted_watches::WantedWatch;
-pub(super) use watch::watches;
-pub(crate) use watch::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};
+pub(super) use write_watch::watches;
+pub(crate) use write_watch::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS};

@@ -1,14 +1,14 @@
 //! A run's events for people and for programs.
 
+mod history;
 mod human;
-mod lines;
+mod ndjson;
 mod open;
-mod past;
 mod remaining;
 
+pub use history::history;
 pub use human::{Line, answer, show, words};
 pub(crate) use human::{headline, matters, next_step};
-pub use lines::ndjson;
+pub use ndjson::ndjson;
 pub use open::open;
-pub use past::history;
 pub(crate) use remaining::remaining;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::check::{Check, Subject};
+use super::check_names::{Check, Subject};
 use super::gcache::TransferForecast;
 use super::{Runs, Step, Surroundings, Target, Turn, checks, packages};
 use crate::plan::check::Verdict;

@@ -4,7 +4,7 @@ use super::derive::{does_something, only_renames_or_switches};
 use super::keys::clustered_key;
 use super::{Change, places_by_value, plain_text, redefines, seen};
 use crate::ddl::ast::{BaseType, GeneratedKind, Ident, Operation};
-use crate::ddl::classify::types::{self, TypeChange};
+use crate::ddl::classify::type_change::{self, TypeChange};
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnDefault, ColumnId, Generated, Key, Table};
 use crate::ddl::profile::ServerProfile;
@@ -106,7 +106,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
         }
         _ => known.insert(Fact::ChangesGeneratedKind),
     }
-    match types::compare(before, old, new, redundant) {
+    match type_change::compare(before, old, new, redundant) {
         TypeChange::Same if was_json(before, old) != stays_json(change, old) => known.insert(Fact::ChangesStoredType),
         TypeChange::Same => {}
         TypeChange::InEngine if was_json(before, old) == stays_json(change, old) => {
@@ -145,7 +145,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
             (Some(a), Some(b)) => {
                 !a.nullable
                     && a.auto_increment >= b.auto_increment
-                    && types::compare(before, a, b, redundant) == TypeChange::Same
+                    && type_change::compare(before, a, b, redundant) == TypeChange::Same
             }
             _ => false,
         };

@@ -3,7 +3,7 @@
 use super::Change;
 use super::clauses::places_by_primary_key;
 use crate::ddl::ast::{BaseType, KeyType};
-use crate::ddl::classify::types;
+use crate::ddl::classify::type_change;
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnId, Key, KeyPart, Table};
 
@@ -13,7 +13,7 @@ fn over_limit(change: &Change<'_>, column: &Column) -> bool {
     let limit =
         if format.eq_ignore_ascii_case("COMPACT") || format.eq_ignore_ascii_case("REDUNDANT") { 767 } else { 3072 };
     matches!(column.data_type.base, BaseType::VarChar | BaseType::VarBinary)
-        && types::capacity(&column.data_type).1 > limit
+        && type_change::capacity(&column.data_type).1 > limit
 }
 
 /// How far two keys are the same to the server, their names left out. IGNORED is no part of it.
@@ -70,7 +70,7 @@ fn same_part(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
         return Likeness::Other;
     };
     let same_bytes = x.data_type.collation == y.data_type.collation
-        || types::same_specific_collation(x.data_type.collation.as_deref(), y.data_type.collation.as_deref());
+        || type_change::same_specific_collation(x.data_type.collation.as_deref(), y.data_type.collation.as_deref());
     let same_limit = a.prefix.is_some() || over_limit(change, x) == over_limit(change, y);
     if a.column != b.column || a.descending != b.descending || !same_bytes || !same_limit {
         return Likeness::Other;

@@ -97,9 +97,7 @@ impl<'a> ProcessList<'a> {
             );
             match self.session.query(&sql).await {
                 Ok(rows) => closed += rows.iter().filter(|row| row.get::<i64>(0).is_ok_and(|did| did == 1)).count(),
-                Err(error)
-                    if matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR)) => {
-                }
+                Err(error) if is_not_ours_to_close(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -122,9 +120,7 @@ impl<'a> ProcessList<'a> {
             match self.session.query_all(&format!("KILL CONNECTION {id}")).await {
                 Ok(_) => closed += 1,
                 // One that is in the middle of a statement in TOI cannot be ended; it is counted again.
-                Err(error)
-                    if matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR)) => {
-                }
+                Err(error) if is_not_ours_to_close(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -186,4 +182,10 @@ impl Clients for ProcessList<'_> {
             result.map_err(|error| self.trouble(&error))
         })
     }
+}
+
+/// The connection has left meanwhile, or the account may not kill it. The plan asks for that right where the policy depends on
+/// it; without it the connection may still leave.
+fn is_not_ours_to_close(error: &ClusterError) -> bool {
+    matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR))
 }
