@@ -82,9 +82,9 @@ pub(crate) struct Clauses<'t> {
 impl<'t> Clauses<'t> {
     /// `None` for an INSERT without a query, and for an UPDATE without SET. CREATE TABLE .. SELECT is read as an INSERT.
     pub(crate) fn read(verb: Verb, text: &'t str, dialect: Dialect, all: &'t [Token]) -> Option<Self> {
-        let cursor = Cursor::new(text, dialect, all);
-        let ends = [cursor.find_phrase(&["ON", "DUPLICATE"]), cursor.find(&["RETURNING"]), cursor.find_punct(b';')];
-        let all = &all[..ends.into_iter().flatten().min().unwrap_or(all.len())];
+        let (all, cursor) = (up_to(all, text, &["RETURNING"]), Cursor::new(text, dialect, all));
+        let end = cursor.find_phrase(&["ON", "DUPLICATE", "KEY"]).or_else(|| cursor.find_punct(b';'));
+        let all = end.and_then(|end| all.get(..end)).unwrap_or(all);
         let at_word = |tokens: &'t [Token], words: &[&str]| tokens.split_at(find_word(tokens, text, words));
         let at_filter = |tokens| at_word(tokens, &[&["WHERE"], AFTER_CONDITION].concat());
         let (mut assignments, mut selected) = Default::default();
@@ -113,9 +113,8 @@ impl<'t> Clauses<'t> {
 
     /// Whether a LIMIT bounds its rows. One in a subquery does only where the statement's own are joined with it.
     pub(crate) fn is_limited(&self) -> bool {
-        let is_limit = |token: Token| token.is_word(self.text, "LIMIT");
-        [self.all, self.filter].iter().any(|tokens| find_outside(tokens, is_limit).is_some())
-            || self.tables.iter().copied().any(is_limit)
+        [self.all, self.filter].iter().any(|tokens| find_word(tokens, self.text, &["LIMIT"]) < tokens.len())
+            || self.tables.iter().any(|token| token.is_word(self.text, "LIMIT"))
     }
 
     /// Whether its query makes one row of all: it calls an aggregate, outside of subqueries and windows, and has no groups.

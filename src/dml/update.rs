@@ -56,3 +56,20 @@ impl UpdateShape {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dml::change;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn names_that_are_keywords_end_no_clause() {
+        let sql = "UPDATE t duplicate SET a = duplicate.order, b = duplicate.group WHERE duplicate.limit = 1";
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let shape = UpdateShape::of(&change(sql, dialect).unwrap(), sql, dialect).unwrap();
+        assert_eq!(Vec::from_iter(&shape.sets), ["a", "b"]);
+        assert_eq!(shape.reads, format!("SELECT 1, duplicate.order, duplicate.group {}", shape.rows));
+        assert_eq!(shape.rows, "FROM t duplicate WHERE ( duplicate.limit = 1\n)");
+    }
+}

@@ -24,9 +24,16 @@ pub(crate) fn find_outside(tokens: &[Token], wanted: impl Fn(Token) -> bool) -> 
     tokens.iter().position(|token| parentheses.outside(*token) && wanted(*token))
 }
 
+/// Says of each token in turn whether it may be a keyword: no parenthesis holds it, and it is no name as in `t.order`.
+fn keywords() -> impl FnMut(Token) -> bool {
+    let (mut parentheses, mut after_dot) = (Parentheses::default(), false);
+    move |token| parentheses.outside(token) & !std::mem::replace(&mut after_dot, token.is_punct(b'.'))
+}
+
 /// Where the first of these keywords stands outside of parentheses; the number of tokens where none does.
 pub(crate) fn find_word(tokens: &[Token], text: &str, words: &[&str]) -> usize {
-    find_outside(tokens, |token| token.is_any(text, words)).unwrap_or(tokens.len())
+    let mut is_keyword = keywords();
+    tokens.iter().position(|token| is_keyword(*token) && token.is_any(text, words)).unwrap_or(tokens.len())
 }
 
 /// The tokens before that keyword.
@@ -45,14 +52,13 @@ pub(crate) fn word_separated<'t>(
     text: &'t str,
     words: &'t [&'t str],
 ) -> impl Iterator<Item = &'t [Token]> {
-    let (mut parentheses, mut cases) = (Parentheses::default(), 0_usize);
+    let (mut is_keyword, mut cases) = (keywords(), 0_usize);
     tokens.split(move |token| {
-        let is_outside = parentheses.outside(*token);
-        if is_outside {
+        is_keyword(*token) && {
             cases += usize::from(token.is_word(text, "CASE"));
             cases = cases.saturating_sub(token.is_word(text, "END").into());
+            cases == 0 && token.is_any(text, words)
         }
-        is_outside && cases == 0 && token.is_any(text, words)
     })
 }
 

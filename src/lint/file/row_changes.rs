@@ -136,6 +136,8 @@ mod tests {
             ("INSERT INTO c SELECT id, (SELECT COUNT(*) FROM u) FROM big", Some(Reach::All), "big"),
             ("INSERT INTO c SELECT id, SUM(n) OVER (ORDER BY id) FROM big", Some(Reach::All), "big"),
             ("UPDATE t SET a = (SELECT end FROM u WHERE id = 1)", Some(Reach::All), "t"),
+            ("UPDATE t SET a = t.order, b = t.limit WHERE id = 1", Some(Reach::Some), "t"),
+            ("UPDATE t JOIN u duplicate ON duplicate.a = t.a SET t.b = 1", Some(Reach::All), "t u"),
             ("REPLACE INTO t SELECT * FROM u ORDER BY a", Some(Reach::All), "u"),
             ("INSERT INTO t (a) SELECT a FROM u ON DUPLICATE KEY UPDATE a = VALUES(a)", Some(Reach::All), "u"),
             ("INSERT INTO t (a) SELECT a FROM u WHERE b = 1 ON DUPLICATE KEY UPDATE a = 2", Some(Reach::Some), "u"),
