@@ -4,7 +4,7 @@ use std::ops::{Index, IndexMut};
 use std::slice::Iter;
 use std::sync::Arc;
 
-use super::column::Column;
+use super::column::{Column, ColumnId};
 
 /// A list of columns. A copy shares them until it changes one: a statement of a few bytes (LIKE) makes a table with
 /// thousands.
@@ -33,6 +33,13 @@ impl Columns {
     /// The column at a place, from 0.
     pub fn get(&self, index: usize) -> Option<&Column> {
         self.0.get(index).map(Arc::as_ref)
+    }
+
+    /// The place of a column, from 0.
+    pub(super) fn place_of(&self, id: ColumnId) -> Option<usize> {
+        // Ids rise with the place until a column is moved. Tables of a long history have a thousand columns, each looked up for each ALTER.
+        let by_order = self.0.binary_search_by_key(&id.0, |column| column.id.0).ok();
+        by_order.or_else(|| self.0.iter().position(|column| column.id == id))
     }
 
     /// The first column.

@@ -237,7 +237,7 @@ impl Table {
 
     /// A column by identity.
     pub fn column_by_id(&self, id: ColumnId) -> Option<&Column> {
-        self.columns.iter().find(|column| column.id == id)
+        self.columns.get(self.columns.place_of(id)?)
     }
 
     /// The columns that a generated column reads, by itself and through other generated columns.
@@ -255,7 +255,7 @@ impl Table {
 
     /// Where a column stands, from 0.
     pub(crate) fn column_index(&self, id: ColumnId) -> Option<usize> {
-        self.columns.iter().position(|column| column.id == id)
+        self.columns.place_of(id)
     }
 
     /// A key by name, compared without case.

@@ -474,8 +474,8 @@ impl<'a> ParsedFile<'a> {
         };
         before.columns.iter().find(|old| {
             let length = |column: &Column| column.data_type.length.unwrap_or_default();
-            let new = after.column_by_id(old.id).map_or(0, length);
-            let grows = |bytes: &u64| length(old) * bytes > 127 && length(old) * bytes <= 255 && new * bytes > 255;
+            let new = || after.column_by_id(old.id).map_or(0, length);
+            let grows = |bytes: &u64| length(old) * bytes > 127 && length(old) * bytes <= 255 && new() * bytes > 255;
             let unknown = old.data_type.base.has_charset() && old.data_type.charset.is_none();
             unknown && (old.data_type.base == BaseType::VarChar && widths.iter().any(grows) || gets_another(old))
         })

@@ -14,10 +14,11 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let versioning_changes = before.versioning.is_some() != after.versioning.is_some();
     let acts = does_something(change) && !only_renames_or_switches(change);
-    let stored_place = |table: &Table, id: ColumnId| {
-        seen(table).filter(|(_, column)| !column.is_virtual()).position(|(_, column)| column.id == id)
-    };
+    let stored_after: Vec<ColumnId> = seen(after).filter(|(_, new)| !new.is_virtual()).map(|(_, new)| new.id).collect();
+    let mut stored_before = 0;
     for (old_place, old) in seen(before) {
+        let stored_place = stored_before;
+        stored_before += usize::from(!old.is_virtual());
         let Some(new) = after.column_by_id(old.id) else {
             known.insert(if old.is_virtual() { Fact::DropsVirtualColumn } else { Fact::DropsStoredColumn });
             continue;
@@ -32,7 +33,7 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
             known
                 .insert_if(new.is_virtual() && after.column_index(old.id) != Some(old_place), Fact::MovesVirtualColumn);
         } else if !new.is_virtual() {
-            known.insert_if(stored_place(before, old.id) != stored_place(after, old.id), Fact::MovesStoredColumn);
+            known.insert_if(stored_after.get(stored_place) != Some(&old.id), Fact::MovesStoredColumn);
         }
     }
     let mut new_virtual = false;
