@@ -60,6 +60,8 @@ impl Table {
             }
         }
         table.checks.iter_mut().for_each(|check| check.text.clear());
+        // A server lists them by name.
+        table.foreign_keys.sort_by(|one, other| one.name.cmp(&other.name));
         if let Some(partitioning) = &mut table.partitioning {
             partitioning.text.clear();
             partitioning.subpartition.iter_mut().for_each(String::clear);
