@@ -31,3 +31,5 @@ pub(crate) const ORPHANS: &str = "orphans";
 pub(crate) const OUT_OF_RANGE: &str = "out-of-range";
 pub(crate) const TOO_LONG: &str = "too-long";
 pub(crate) const VIOLATIONS: &str = "violations";
+/// The alternative of a refused statement that TOI can run, with a longer stall than the policy allows.
+pub(crate) const TOI_IN_A_WINDOW: &str = "toi-in-a-window";

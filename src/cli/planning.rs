@@ -86,6 +86,7 @@ impl RequestArgs {
     /// What the engine is to plan, and whether it is about to run.
     pub(super) fn request(&self, to_run: bool) -> Result<Request, Failure> {
         Ok(Request {
+            carried: None,
             texts: self.texts()?,
             way: self.way(),
             database: self.database.clone(),

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
+use super::pool::Pool;
 use super::{ClusterError, Session};
 use crate::config::{Node, Settings, Timeouts};
 use crate::server_error;
@@ -18,6 +19,9 @@ const PREPARE: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET 
     autocommit = 1, completion_type = 'NO_CHAIN', sql_safe_updates = 0, sql_select_limit = 18446744073709551615, \
     max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, \
     idle_write_transaction_timeout = 0";
+
+/// The purpose of an observer's session in the pool.
+const OBSERVER: &str = "observer";
 
 /// Shows a person what a command is waiting for.
 pub(crate) trait Progress: Debug + Send + Sync {
@@ -33,6 +37,7 @@ pub struct Connector {
     /// The servers refuse whatever would write, in every session.
     read_only: bool,
     progress: Option<Arc<dyn Progress>>,
+    pool: Pool,
 }
 
 impl Connector {
@@ -46,7 +51,7 @@ impl Connector {
         let (user, origin) = (login.user.clone(), login.origin.clone());
         let credentials = Credentials { user, password, origin, tls: settings.tls.clone() };
         let (nodes, timeouts) = (settings.nodes.clone(), settings.timeouts);
-        Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only, progress: None })
+        Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only, progress: None, pool: Pool::default() })
     }
 
     /// The same, where somebody watches.
@@ -59,6 +64,27 @@ impl Connector {
         if let Some(progress) = &self.progress {
             progress.waits_for(text.into());
         }
+    }
+
+    /// From now on sessions are kept for the next step, where they are as they were set up.
+    pub(crate) fn keep_sessions(&self) {
+        self.pool.open();
+    }
+
+    /// Ends the sessions that are kept, and keeps no more.
+    pub(crate) async fn close_kept_sessions(&self) {
+        self.pool.close().await;
+    }
+
+    /// A session with a node that [`Connector::keep_for`] has kept for this purpose.
+    pub(crate) async fn kept_for(&self, node: &Node, purpose: &str) -> Option<Session> {
+        self.pool.take(&node.name, purpose).await
+    }
+
+    /// Keeps a session that is set up for a purpose, or else ends it.
+    pub(crate) async fn keep_for(&self, purpose: &str, mut session: Session) {
+        session.way_back = Some(self.pool.way_back(purpose));
+        session.close().await;
     }
 
     /// Whether nothing may be written.
@@ -92,10 +118,16 @@ impl Connector {
     /// # Errors
     /// When no session comes about, or the server is no MariaDB with Galera.
     pub async fn session(&self, node: &Node) -> Result<Session, ClusterError> {
+        self.session_with(node, "").await
+    }
+
+    /// The same, with further statements that set it up.
+    async fn session_with(&self, node: &Node, more: &str) -> Result<Session, ClusterError> {
         let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
         let mut session = Session::new(login.open().await?, login);
+        session.missing_plugins = self.pool.missing_plugins();
         // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
-        let prepared = session.query_all_within(PREPARE, self.timeouts.connect).await;
+        let prepared = session.query_all_within(&format!("{PREPARE}{more}"), self.timeouts.connect).await;
         let sets = match prepared {
             Ok(sets) => sets,
             Err(error) if error.code() == Some(server_error::UNKNOWN_SYSTEM_VARIABLE) => {
@@ -126,16 +158,17 @@ impl Connector {
     /// # Errors
     /// As [`Connector::session`].
     pub async fn observer(&self, node: &Node) -> Result<Session, ClusterError> {
-        let mut session = self.session(node).await?;
+        if let Some(session) = self.kept_for(node, OBSERVER).await {
+            return Ok(session);
+        }
         let seconds = self.timeouts.query.as_secs_f64();
         let locks = self.timeouts.query.as_secs().clamp(1, 10);
-        session
-            .query_all(&format!(
-                "SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, \
-                 max_statement_time = {seconds}, wsrep_retry_autocommit = 0"
-            ))
-            .await?;
-        session.retries = 20;
+        let more = format!(
+            "; SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, max_statement_time = {seconds}, \
+             wsrep_retry_autocommit = 0"
+        );
+        let mut session = self.session_with(node, &more).await?;
+        (session.retries, session.way_back) = (20, Some(self.pool.way_back(OBSERVER)));
         Ok(session)
     }
 

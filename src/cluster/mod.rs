@@ -15,6 +15,8 @@ pub mod journal;
 pub mod lease;
 mod login;
 mod missing_grant;
+mod pipeline;
+mod pool;
 mod programs;
 mod rows;
 mod session;
@@ -31,6 +33,7 @@ pub use error::{ClusterError, ConnectReason};
 pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};
 pub use session::{Outcome, Session};
+pub(crate) use snapshot::snapshot_queries;
 pub use snapshot::{snapshot, snapshot_all};
 pub(crate) use writers::only_reads;
 

@@ -23,15 +23,17 @@ pub struct Programs {
 pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Programs, ClusterError> {
     let own = format!("NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
     let mut seen = Programs::default();
-    let [views, triggers, events] = session
-        .query_sets(&format!(
-            "SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema {own}; \
+    let texts = format!(
+        "SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema {own}; \
              SELECT trigger_schema, trigger_name, event_object_table, event_manipulation, action_statement, sql_mode \
              FROM information_schema.triggers WHERE trigger_schema {own}; \
              SELECT event_schema, event_name, event_definition, sql_mode FROM information_schema.events \
              WHERE event_schema {own}"
-        ))
+    );
+    session
+        .send_ahead(&[&texts, &privilege_query("TRIGGER"), &privilege_query("EVENT"), &routines_query(&own)])
         .await?;
+    let [views, triggers, events] = session.query_sets(&texts).await?;
     let account = session.account().to_owned();
     let mut hidden_views = 0;
     for row in views.iter() {
@@ -63,7 +65,7 @@ pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Program
     }
     // Without a privilege on them, the server does not even list triggers and events.
     for (privilege, what) in [("TRIGGER", "triggers"), ("EVENT", "events")] {
-        if !everywhere(session, privilege).await? {
+        if session.query(&privilege_query(privilege)).await?.is_empty() {
             seen.hidden.push(Unseen {
                 why: format!("some {what} may be hidden"),
                 grant: Some(format!("GRANT {privilege} ON *.* TO {account}")),
@@ -74,17 +76,17 @@ pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Program
     Ok(seen)
 }
 
-async fn everywhere(session: &mut Session, privilege: &str) -> Result<bool, ClusterError> {
-    let sql = format!(
-        "SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = {} LIMIT 1",
-        quote_text(privilege)
-    );
-    Ok(session.query(&sql).await?.first().is_some())
+/// Has a row where the account has this privilege on all databases.
+fn privilege_query(privilege: &str) -> String {
+    format!("SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = {} LIMIT 1", quote_text(privilege))
+}
+
+fn routines_query(own: &str) -> String {
+    format!("SELECT db, name, type, body, sql_mode, param_list FROM mysql.proc WHERE db {own}")
 }
 
 async fn routines(session: &mut Session, dialect: Dialect, own: &str, seen: &mut Programs) -> Result<(), ClusterError> {
-    let whole = format!("SELECT db, name, type, body, sql_mode, param_list FROM mysql.proc WHERE db {own}");
-    let rows: Rows = match session.query(&whole).await {
+    let rows: Rows = match session.query(&routines_query(own)).await {
         Ok(rows) => rows,
         Err(error) if error.is_denied() => {
             let own = format!(

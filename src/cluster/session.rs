@@ -2,13 +2,15 @@
 
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mysql_async::prelude::{Protocol, Queryable};
 use mysql_async::{Conn, Params, QueryResult};
 
 use super::error::server_error;
 use super::login::Login;
+use super::pipeline::{MissingPlugins, Pipeline, is_read_only};
+use super::pool::WayBack;
 use super::{ClusterError, Rows};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
@@ -39,6 +41,12 @@ pub struct Session {
     /// How often a query is sent again after DDL in TOI has ended it. Only an observer does so: it changes no rows.
     pub(super) retries: usize,
     pub(super) login: Arc<Login>,
+    pub(super) pipeline: Pipeline,
+    pub(super) missing_plugins: MissingPlugins,
+    /// Where it is kept after [`Session::close`]. Any statement that may change the session takes this away.
+    pub(super) way_back: Option<WayBack>,
+    /// The shortest time that an answer has taken.
+    round_trip: Duration,
 }
 
 impl Session {
@@ -52,6 +60,10 @@ impl Session {
             account: String::new(),
             retries: 0,
             login: Arc::new(login),
+            pipeline: Pipeline::default(),
+            missing_plugins: MissingPlugins::default(),
+            way_back: None,
+            round_trip: Duration::MAX,
         }
     }
 
@@ -86,6 +98,11 @@ impl Session {
     /// When it is none that is known.
     pub fn version(&self) -> Result<ServerVersion, ClusterError> {
         self.version.parse::<ServerVersion>().map_err(|error| ClusterError::Unsupported(error.to_string()))
+    }
+
+    /// How far away the node is: the shortest time that an answer has taken.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.round_trip
     }
 
     /// Whether it takes another statement.
@@ -133,8 +150,12 @@ impl Session {
     /// # Errors
     /// As [`Session::query`]. Some statements cannot be run in this way (1295), on old servers more than on new ones.
     pub async fn one(&mut self, sql: &str, limit: Duration) -> Result<Rows, ClusterError> {
-        let sql = format!("EXECUTE IMMEDIATE {}", hex_text(sql));
-        Ok(self.query_all_within(&sql, limit).await?.into_iter().next().unwrap_or_default())
+        Ok(self.query_all_within(&Self::as_one(sql), limit).await?.into_iter().next().unwrap_or_default())
+    }
+
+    /// What [`Session::one`] sends.
+    pub(crate) fn as_one(sql: &str) -> String {
+        format!("EXECUTE IMMEDIATE {}", hex_text(sql))
     }
 
     /// The rows of one query that may read much: the server itself ends it after `limit`, whatever the session's own limit is
@@ -167,6 +188,8 @@ impl Session {
     /// # Errors
     /// As [`Session::query`].
     pub async fn execute(&mut self, sql: &str, limit: Option<Duration>) -> Result<Outcome, ClusterError> {
+        self.pipeline.clear();
+        self.way_back = None;
         self.run(limit, async |conn| {
             let result = conn.query_iter(sql).await?;
             result.drop_result().await?;
@@ -179,8 +202,20 @@ impl Session {
         .await
     }
 
-    /// Says good-bye to the server, so that it does not count an aborted connection.
+    /// Ends the session, or keeps it for the command's next step.
     pub async fn close(mut self) {
+        self.pipeline.clear();
+        let unkept = match self.way_back.clone().filter(|_| self.is_usable()) {
+            Some(way_back) => way_back.keep(self),
+            None => Some(self),
+        };
+        if let Some(session) = unkept {
+            session.disconnect().await;
+        }
+    }
+
+    /// Says good-bye to the server, so that it does not count an aborted connection.
+    pub(super) async fn disconnect(mut self) {
         if let Some(conn) = self.conn.take() {
             // Whether the good-bye arrives makes no difference to anybody.
             let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
@@ -189,14 +224,19 @@ impl Session {
 
     /// Runs a query, with its retries. The limit holds for all of them together.
     async fn read(&mut self, sql: &str, values: Option<Params>, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
+        if let Some(answer) = self.pipeline.take(sql) {
+            return answer;
+        }
+        self.way_back.take_if(|_| !is_read_only(sql));
         let (node, mut retries) = (Arc::clone(&self.node), self.retries);
         self.run(Some(limit), async |conn| {
             loop {
-                let sets = match &values {
-                    None => sets_of(conn.query_iter(sql).await, &node).await,
-                    Some(values) => sets_of(conn.exec_iter(sql, values.clone()).await, &node).await,
+                let mut sets = Vec::new();
+                let read = match &values {
+                    None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
+                    Some(values) => read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await,
                 };
-                match sets {
+                match read.map(|()| sets) {
                     Err(mysql_async::Error::Server(error))
                         if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
                     {
@@ -210,6 +250,18 @@ impl Session {
         .await
     }
 
+    /// Runs statements up to the first error. Returns the results before it, and that error.
+    pub(super) async fn script(&mut self, sql: &str) -> Result<(Vec<Rows>, Option<ClusterError>), ClusterError> {
+        self.way_back.take_if(|_| !is_read_only(sql));
+        let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
+        let limit = Some(self.login.timeouts.query);
+        match self.run(limit, async |conn| read_sets(conn.query_iter(sql).await, &node, &mut sets).await).await {
+            Ok(()) => Ok((sets, None)),
+            Err(error) if self.is_usable() => Ok((sets, Some(error))),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn run<T>(
         &mut self,
         limit: Option<Duration>,
@@ -218,6 +270,7 @@ impl Session {
         let Some(mut conn) = self.conn.take() else {
             return Err(ClusterError::Unusable { node: self.node.to_string() });
         };
+        let began = Instant::now();
         let answer = tokio::select! {
             answer = within(limit, work(&mut conn)) => answer,
             // What may take as long as it likes is watched by whoever sent it.
@@ -227,6 +280,7 @@ impl Session {
         };
         match answer {
             Some(Ok(value)) => {
+                self.round_trip = self.round_trip.min(began.elapsed());
                 self.conn = Some(conn);
                 Ok(value)
             }
@@ -248,11 +302,12 @@ impl Session {
 }
 
 /// Reads an answer to its end. Statements without rows leave no entry.
-async fn sets_of(
+async fn read_sets(
     answer: mysql_async::Result<QueryResult<'_, 'static, impl Protocol>>,
     node: &Arc<str>,
-) -> mysql_async::Result<Vec<Rows>> {
-    let (mut result, mut sets) = (answer?, Vec::new());
+    sets: &mut Vec<Rows>,
+) -> mysql_async::Result<()> {
+    let mut result = answer?;
     while !result.is_empty() {
         let columns: Arc<[String]> = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
         let rows = result.collect::<mysql_async::Row>().await?;
@@ -262,8 +317,7 @@ async fn sets_of(
         }
     }
     // The error of a second or later statement looks like an empty result until it is asked for.
-    result.drop_result().await?;
-    Ok(sets)
+    result.drop_result().await
 }
 
 /// The value of a future, or `None` when it took longer than `limit`.

@@ -12,6 +12,10 @@ use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, is_se
 /// way, so a second connection to the same node gains nothing on a machine that has other nodes to run.
 const CHUNK: usize = 256;
 
+const LIST: &str = "SELECT schema_name, default_character_set_name, default_collation_name, schema_comment FROM \
+    information_schema.schemata; SELECT table_schema, table_name FROM information_schema.tables; SELECT routine_schema, routine_name, \
+    routine_type FROM information_schema.routines";
+
 /// The schema of one node, over one session. The session must be an observer (see [`Connector::observer`]), so that
 /// every node prints alike.
 ///
@@ -33,9 +37,24 @@ pub async fn snapshot(session: &mut Session, scope: &Scope) -> Result<SchemaSnap
     Ok(snapshot)
 }
 
+/// The queries that [`snapshot`] begins with, for a caller that sends them ahead. Those that may fail come last.
+pub(crate) fn snapshot_queries(scope: &Scope) -> Vec<String> {
+    if scope.tables.is_empty() {
+        return vec![LIST.to_owned()];
+    }
+    let tables =
+        scope.tables.iter().take(CHUNK).map(|name| Object::new(ObjectKind::Table, &name.database, &name.table));
+    vec![triggers_query(scope), tables.map(|table| show_create(&table)).collect::<Vec<_>>().join(";")]
+}
+
 /// The schemas of all nodes at the same time, in the nodes' order.
 pub async fn snapshot_all(connector: &Connector, scope: &Scope) -> Vec<(String, Result<SchemaSnapshot, ClusterError>)> {
-    let snapshots = connector.observe_all(async |session| snapshot(session, scope).await).await;
+    let ahead = snapshot_queries(scope);
+    let look = async |session: &mut Session| {
+        session.send_ahead(&ahead.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        snapshot(session, scope).await
+    };
+    let snapshots = connector.observe_all(look).await;
     connector.nodes().iter().map(|node| node.name.clone()).zip(snapshots).collect()
 }
 
@@ -48,14 +67,7 @@ async fn list(
 ) -> Result<Vec<Object>, ClusterError> {
     let mut objects = Vec::new();
     if scope.tables.is_empty() {
-        let sets = session
-            .query_all(
-                "SELECT schema_name, default_character_set_name, default_collation_name, schema_comment \
-                 FROM information_schema.schemata; \
-                 SELECT table_schema, table_name FROM information_schema.tables; \
-                 SELECT routine_schema, routine_name, routine_type FROM information_schema.routines",
-            )
-            .await?;
+        let sets = session.query_all(LIST).await?;
         let [databases, tables, routines] = &sets[..] else { return Err(short(session)) };
         for row in databases.iter() {
             let database: String = row.get(0)?;
@@ -100,11 +112,10 @@ async fn list(
 
 /// Lists the triggers, each with its place among those of the same event. Their bodies are asked for later, like those of the other objects: a column of any length in
 /// information_schema makes the server write a temporary table to disk.
-async fn triggers(session: &mut Session, scope: &Scope) -> Result<Vec<(Object, String)>, ClusterError> {
+fn triggers_query(scope: &Scope) -> String {
     let mut sql =
         "SELECT trigger_schema, trigger_name, event_object_table, action_order FROM information_schema.triggers"
             .to_owned();
-    let mut triggers = Vec::new();
     // A condition on the table keeps the server from looking at every table of the database.
     let tables: Vec<String> = scope
         .tables
@@ -120,7 +131,12 @@ async fn triggers(session: &mut Session, scope: &Scope) -> Result<Vec<(Object, S
     if !tables.is_empty() {
         sql.push_str(&format!(" WHERE {}", tables.join(" OR ")));
     }
-    for row in session.query(&sql).await?.iter() {
+    sql
+}
+
+async fn triggers(session: &mut Session, scope: &Scope) -> Result<Vec<(Object, String)>, ClusterError> {
+    let mut triggers = Vec::new();
+    for row in session.query(&triggers_query(scope)).await?.iter() {
         let (database, name, table): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
         // Those of a roll come and go with it.
         if name.starts_with(GUARD_PREFIX) {
@@ -150,6 +166,7 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
             }
         }
         Ok(_) => return Err(short(session)),
+        Err(error) if chunk.len() == 1 && is_gone(&error) => {}
         // One of them cannot be shown. Which one, and why, is seen by asking one by one.
         Err(ClusterError::Server { .. }) => {
             for object in chunk {
@@ -166,14 +183,18 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
     Ok(())
 }
 
+/// There is no such table, database, routine, trigger, event, sequence: it went away since it was listed, or is yet to be made.
+fn is_gone(error: &ClusterError) -> bool {
+    const GONE: [u16; 7] = [1146, 1049, 1305, 1360, 1539, 4091, 1051];
+    error.code().is_some_and(|code| GONE.contains(&code))
+}
+
 /// Asks for one object. What turns out to be a sequence is returned, to be asked for as such.
 async fn read_one(
     session: &mut Session,
     object: &Object,
     snapshot: &mut SchemaSnapshot,
 ) -> Result<Option<Object>, ClusterError> {
-    /// There is no such table, database, routine, trigger, event, sequence: it went away since it was listed.
-    const GONE: [u16; 7] = [1146, 1049, 1305, 1360, 1539, 4091, 1051];
     let (object, definition) = match session.query(&show_create(object)).await {
         Ok(rows) => {
             let found = shown(object, &rows);
@@ -183,7 +204,7 @@ async fn read_one(
             let definition = definition(&found, &rows, session.account())?;
             (found, definition)
         }
-        Err(error) if error.code().is_some_and(|code| GONE.contains(&code)) => return Ok(None),
+        Err(error) if is_gone(&error) => return Ok(None),
         Err(error @ ClusterError::Server { .. }) => {
             let denied = error.is_denied();
             if denied

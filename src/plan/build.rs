@@ -39,6 +39,7 @@ pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         rates: Some(situation.rates),
         basis: None,
         sent: None,
+        rolls_back: false,
     }
 }
 

@@ -200,6 +200,9 @@ pub struct NodeFacts {
     pub privileges: Seen<BTreeSet<String>>,
     /// What it may do on single databases and tables.
     pub grants: Vec<Grant>,
+    /// How far it is from this machine.
+    #[serde(skip)]
+    pub round_trip: std::time::Duration,
 }
 
 impl NodeFacts {

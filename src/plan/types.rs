@@ -379,6 +379,9 @@ pub struct Plan {
     /// What a migration tool sent, where these statements are in its place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent: Option<String>,
+    /// These statements roll back what the tool sent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rolls_back: bool,
     /// The statements, in order.
     pub statements: Vec<PlannedStatement>,
     /// How many statements of the files belong to the other way (up or down), and are not part of the plan.

@@ -356,6 +356,19 @@ pub fn tokens(text: &str, dialect: Dialect) -> Vec<Token> {
     tokens
 }
 
+/// The text for one line of progress: a blank stands in the place of each comment, except those that a server may run.
+pub(crate) fn without_comments(sql: &str) -> String {
+    let (mut text, mut end) = (String::new(), None);
+    for token in Lexer::new(sql, Dialect::new(super::ServerVersion::new(99, 99, 99))).significant() {
+        if end.is_some_and(|end| end < token.span.start) {
+            text.push(' ');
+        }
+        text.push_str(token.text(sql));
+        end = Some(token.span.end);
+    }
+    text
+}
+
 /// The text with some tokens replaced: `by` gives how many of them, and what stands there then.
 pub fn replaced(sql: &str, tokens: &[Token], by: impl Fn(usize, &Token) -> Option<(usize, String)>) -> String {
     let (mut text, mut from, mut at) = (String::with_capacity(sql.len()), 0, 0);

@@ -28,6 +28,7 @@ pub(crate) use definer::with_definer;
 pub use dialect::Dialect;
 pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
+pub(crate) use lexer::without_comments;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
 pub use position::{LineIndex, Position};
 pub(crate) use quote::{hex_text, leading_name};

@@ -84,6 +84,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         rates: None,
         basis: None,
         sent: None,
+        rolls_back: false,
     }
 }
 

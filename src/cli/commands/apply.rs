@@ -7,7 +7,7 @@ use crate::cli::Global;
 use crate::cli::input::read_file;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::RequestArgs;
-use crate::cli::terminal::consent::{Consent, Question, this_command_with};
+use crate::cli::terminal::consent::{Consent, Question, Terminal, this_command_with};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
@@ -59,15 +59,20 @@ async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
     let mut view = RunView::new(args.format, global);
     let ended = prepare_and_run(&args, global, &mut view).await;
-    let ended = view.pass_on(ended).and_then(|ending| match ending {
-        Some(ending) => Ok(view.finish(&ending)),
-        None => view.finish_idle("This was a dry run: nothing was changed."),
+    let ended = view.pass_on(ended).and_then(|outcome| match outcome {
+        Outcome::Ran(ending) => Ok(view.finish(&ending)),
+        Outcome::Idle(why) => view.finish_idle(why),
     });
     metrics.finish(ended)
 }
 
-/// `None` when nothing was to be run.
-async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Option<Ending>, Failure> {
+enum Outcome {
+    Ran(Ending),
+    /// Nothing was to be run, for this reason.
+    Idle(&'static str),
+}
+
+async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Outcome, Failure> {
     // A dry run writes only the scratch databases of its plan, and none with --read-only.
     let mut settings = match args.dry_run && global.read_only {
         true => global.settings(&args.connection)?,
@@ -82,18 +87,36 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
         None => PlanSource::Planned(args.request.request(true)?),
     };
+    if matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(&request.texts)) {
+        return Ok(Outcome::Idle("There are only comments: nothing is to be done."));
+    }
     let connector = global.connect(&settings).await?;
-    engine::may_begin(&connector, &settings).await?;
+    connector.keep_sessions();
+    let ended = plan_and_run(wanted, args, &connector, &settings, global, view).await;
+    connector.close_kept_sessions().await;
+    Ok(ended?.map_or(Outcome::Idle("This was a dry run: nothing was changed."), Outcome::Ran))
+}
+
+/// `None` after a dry run.
+async fn plan_and_run(
+    wanted: PlanSource,
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Option<Ending>, Failure> {
+    engine::may_begin(connector, settings).await?;
     let planned = match wanted {
         PlanSource::Saved(saved) => {
-            let today = planner::recheck(&connector, &settings, &saved.plan, &args.request.accept).await?;
+            let today = planner::recheck(connector, settings, &saved.plan, &args.request.accept).await?;
             refuse_another_plan(&saved, &today.plan)?;
             today
         }
-        PlanSource::Planned(request) => planner::plan(&connector, &settings, &request).await?,
+        PlanSource::Planned(request) => planner::plan(connector, settings, &request).await?,
     };
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
-    run_planned(planned, &options, &connector, &settings, global, view).await
+    run_planned(planned, &options, connector, settings, global, view).await
 }
 
 /// How a plan is shown, agreed to and run.
@@ -142,6 +165,10 @@ pub(crate) async fn run_planned(
             words: "Run this",
             option: if options.accepts { "--accept data-loss" } else { "--yes" },
         };
+        if Terminal::open().is_some() {
+            // Somebody else's drain would wait for them while the person thinks.
+            connector.close_kept_sessions().await;
+        }
         options.consent.get(&question)?;
     }
     if !accepted && plan.destroys().next().is_some() {

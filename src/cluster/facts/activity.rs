@@ -59,16 +59,18 @@ impl Thread {
     }
 }
 
+/// INNODB_TRX comes first: without PROCESS it is refused, while the process list merely leaves the others out.
+pub(super) fn threads_query() -> String {
+    format!(
+        "SELECT trx_mysql_thread_id, GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, NOW())) FROM information_schema.innodb_trx WHERE \
+         trx_mysql_thread_id > 0; {THREADS}"
+    )
+}
+
 /// Every thread but our own.
 pub(super) async fn threads(session: &mut Session) -> Result<Seen<Vec<Thread>>, ClusterError> {
     let own = session.thread_id();
-    // INNODB_TRX comes first: without PROCESS it is refused, while the process list merely leaves the others out.
-    let answer = session
-        .query_sets(&format!(
-            "SELECT trx_mysql_thread_id, GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, NOW())) \
-             FROM information_schema.innodb_trx WHERE trx_mysql_thread_id > 0; {THREADS}"
-        ))
-        .await;
+    let answer = session.query_sets(&threads_query()).await;
     let [transactions, processes] = match answer {
         Ok(sets) => sets,
         Err(error @ ClusterError::Server { .. }) => return Ok(Err(unseen(&error))),
@@ -120,10 +122,15 @@ pub struct Waiting {
     pub state: String,
 }
 
+/// What [`super::signs_of_locks`] sends.
+pub(crate) fn signs_query() -> String {
+    format!("{THREADS}; {OPEN_TABLES}")
+}
+
 /// Looks for them.
 pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> {
     let own = u64::from(session.thread_id());
-    let [threads, open] = session.query_sets(&format!("{THREADS}; {OPEN_TABLES}")).await?;
+    let [threads, open] = session.query_sets(&signs_query()).await?;
     let threads = parse_threads(&threads, own, &BTreeMap::new())?;
     let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| match thread.is_system() {
         true => Waiting { who: "replication".to_owned(), statement: None, state: thread.state.clone() },
@@ -141,7 +148,7 @@ pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> 
 }
 
 /// InnoDB's list of transactions is left out: each look at it keeps the server from renewing it for a tenth of a second.
-const THREADS: &str =
+pub(super) const THREADS: &str =
     "SELECT id, user, host, db, command, time, state, LEFT(info, 1000) FROM information_schema.processlist";
 
 /// Reads the rows of [`THREADS`], all but our own. `ages` are those of transactions, by thread.
@@ -176,12 +183,13 @@ pub(super) struct MetadataLock {
     table: Option<String>,
 }
 
+pub(super) const METADATA_LOCKS: &str =
+    "SELECT thread_id, lock_mode, lock_type, table_schema, table_name FROM information_schema.metadata_lock_info";
+
 /// Every metadata lock, by the `metadata_lock_info` plugin.
 pub(super) async fn metadata_locks(session: &mut Session) -> Result<Seen<Vec<MetadataLock>>, ClusterError> {
     let own = u64::from(session.thread_id());
-    let sql =
-        "SELECT thread_id, lock_mode, lock_type, table_schema, table_name FROM information_schema.metadata_lock_info";
-    let rows = match session.query(sql).await {
+    let rows = match session.query(METADATA_LOCKS).await {
         Ok(rows) => rows,
         Err(error) if error.code() == Some(server_error::UNKNOWN_TABLE) => {
             return Ok(Err(Unseen {
@@ -237,7 +245,7 @@ pub(super) async fn open_tables(session: &mut Session) -> Result<Seen<OpenTables
     }
 }
 
-const OPEN_TABLES: &str = "SHOW OPEN TABLES WHERE In_use > 0";
+pub(super) const OPEN_TABLES: &str = "SHOW OPEN TABLES WHERE In_use > 0";
 
 fn tables(rows: &Rows) -> Result<OpenTables, ClusterError> {
     let mut open = OpenTables::default();

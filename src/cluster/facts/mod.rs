@@ -7,6 +7,7 @@ mod tables;
 
 use std::time::Duration;
 
+pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
 pub use tables::{Tables, TablesSeen, tables};
 

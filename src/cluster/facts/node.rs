@@ -77,6 +77,9 @@ const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";
 
+const DISKS: &str = "SELECT path, available FROM information_schema.disks";
+const GRANTS: &str = "SHOW GRANTS";
+
 /// How far the server's time zone is from UTC, in winter and in summer.
 const OFFSETS: &str = "SELECT CONCAT('UTC ', \
     TIME_FORMAT(TIMEDIFF(CONVERT_TZ('2025-01-15 00:00:00', '+00:00', @@GLOBAL.time_zone), '2025-01-15 00:00:00'), '%H:%i'), '/', \
@@ -88,9 +91,12 @@ pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterEr
     facts(session, &status, &variables)
 }
 
+fn settings_query() -> String {
+    format!("{STATUS}; SHOW GLOBAL VARIABLES; {OFFSETS}")
+}
+
 async fn status_and_settings(session: &mut Session) -> Result<(Variables, Variables), ClusterError> {
-    let [status, variables, offsets] =
-        session.query_sets(&format!("{STATUS}; SHOW GLOBAL VARIABLES; {OFFSETS}")).await?;
+    let [status, variables, offsets] = session.query_sets(&settings_query()).await?;
     let mut variables = Variables::new(session.node(), &variables)?;
     variables.values.extend(offsets.scalar::<String>()?.map(|offsets| (UTC_OFFSETS.to_owned(), offsets)));
     Ok((Variables::new(session.node(), &status)?, variables))
@@ -152,12 +158,15 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         account: session.account().to_owned(),
         privileges: Err(not_checked()),
         grants: Vec::new(),
+        round_trip: session.round_trip(),
     })
 }
 
 /// Everything about a node, with rates over `sample`.
 pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<NodeFacts, ClusterError> {
     let began = Instant::now();
+    let (settings, threads) = (settings_query(), activity::threads_query());
+    session.send_ahead(&[&settings, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS]).await?;
     let (first, variables) = status_and_settings(session).await?;
     let threads = activity::threads(session).await?;
     let locks = activity::metadata_locks(session).await?;
@@ -165,6 +174,7 @@ pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<N
     let disk_free = disk_free(session, variables.get("datadir").unwrap_or_default()).await?;
     let (privileges, grants) = privileges(session).await?;
     tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
+    session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
     let last = status(session).await?;
     let seen = facts(session, &last, &variables)?;
     let rates = seen.counters.since(&counters(&first)?, began.elapsed().as_secs_f64());
@@ -336,7 +346,7 @@ fn recv_queue_limit(options: &BTreeMap<String, String>, members: u64) -> Option<
 
 /// Free bytes on the disk that holds the data directory, by the `disks` plugin.
 async fn disk_free(session: &mut Session, datadir: &str) -> Result<Seen<u64>, ClusterError> {
-    let rows = match session.query("SELECT path, available FROM information_schema.disks").await {
+    let rows = match session.query(DISKS).await {
         Ok(rows) => rows,
         Err(ClusterError::Server { code: server_error::UNKNOWN_TABLE, .. }) => {
             let why = "the server's plugin `disks` is not loaded".to_owned();
@@ -360,7 +370,7 @@ async fn disk_free(session: &mut Session, datadir: &str) -> Result<Seen<u64>, Cl
 
 /// The account's privileges on `*.*`, and what it may do on single databases and tables.
 async fn privileges(session: &mut Session) -> Result<(Seen<BTreeSet<String>>, Vec<Grant>), ClusterError> {
-    let rows = match session.query("SHOW GRANTS").await {
+    let rows = match session.query(GRANTS).await {
         Ok(rows) => rows,
         Err(error @ ClusterError::Server { .. }) => return Ok((Err(unseen(&error)), Vec::new())),
         Err(error) => return Err(error),

@@ -45,13 +45,13 @@ pub async fn tables(session: &mut Session, which: Tables<'_>) -> Result<TablesSe
     let Some(condition) = condition(which, "table_schema", "table_name") else {
         return Ok(TablesSeen { tables: found, dictionary: Ok(()) });
     };
-    let rows = session
-        .query(&format!(
-            "SELECT table_schema, table_name, table_type, engine, row_format, table_rows, data_length, index_length, \
-             table_collation, create_options FROM information_schema.tables \
-             WHERE table_type <> 'VIEW' AND {condition}"
-        ))
-        .await?;
+    let of_tables = format!(
+        "SELECT table_schema, table_name, table_type, engine, row_format, table_rows, data_length, index_length, table_collation, \
+         create_options FROM information_schema.tables WHERE table_type <> 'VIEW' AND {condition}"
+    );
+    let of_triggers = triggers_query(which);
+    session.send_ahead(&[&of_tables, &of_triggers, DICTIONARY]).await?;
+    let rows = session.query(&of_tables).await?;
     for row in rows.iter() {
         let facts = TableFacts {
             kind: row.get(2)?,
@@ -66,7 +66,7 @@ pub async fn tables(session: &mut Session, which: Tables<'_>) -> Result<TablesSe
         };
         found.insert(TableName { database: row.get(0)?, table: row.get(1)? }, facts);
     }
-    triggers(session, which, &mut found).await?;
+    add_triggers(&mut found, &session.query(&of_triggers).await?)?;
     let dictionary = match session.query_sets(DICTIONARY).await {
         Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
         Err(error @ ClusterError::Server { .. }) => {
@@ -110,16 +110,15 @@ fn condition(which: Tables<'_>, database: &str, table: &str) -> Option<String> {
     }
 }
 
-async fn triggers(
-    session: &mut Session,
-    which: Tables<'_>,
-    found: &mut BTreeMap<TableName, TableFacts>,
-) -> Result<(), ClusterError> {
-    let Some(condition) = condition(which, "event_object_schema", "event_object_table") else { return Ok(()) };
-    let sql = format!(
+fn triggers_query(which: Tables<'_>) -> String {
+    let condition = condition(which, "event_object_schema", "event_object_table").unwrap_or_else(|| "FALSE".to_owned());
+    format!(
         "SELECT event_object_schema, event_object_table, trigger_name FROM information_schema.triggers WHERE {condition}"
-    );
-    for row in session.query(&sql).await?.iter() {
+    )
+}
+
+fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) -> Result<(), ClusterError> {
+    for row in triggers.iter() {
         let name = TableName { database: row.get(0)?, table: row.get(1)? };
         if let Some(facts) = found.get_mut(&name) {
             facts.triggers.push(row.get(2)?);

@@ -122,12 +122,22 @@ pub struct Journal {
     /// The node that has not taken the last statement: it is asked last.
     unfit: Option<String>,
     session: Option<Session>,
+    /// An entry that goes into the transaction of the next write.
+    held: String,
 }
 
 impl Journal {
     /// Remembers where the journal is. Nothing is sent.
     pub fn new(connector: Connector, database: &str) -> Self {
-        Self { connector, database: quote_name(database), avoid: None, causal: true, unfit: None, session: None }
+        Self {
+            connector,
+            database: quote_name(database),
+            avoid: None,
+            causal: true,
+            unfit: None,
+            session: None,
+            held: String::new(),
+        }
     }
 
     /// The journal as some node knows it now: a moment old, perhaps, but readable while a statement in TOI holds everything up.
@@ -433,8 +443,9 @@ impl Journal {
     /// One write of the holder: moves the beat, and does `sql` in the same transaction. `sql` must itself do nothing
     /// when the token is another, and may be repeated.
     async fn fenced(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
+        let held = std::mem::take(&mut self.held);
         let statement = format!(
-            "START TRANSACTION; UPDATE {db}.lease SET beat = beat + 1 WHERE name = 'cluster' AND token = {token}; {sql}; \
+            "START TRANSACTION; UPDATE {db}.lease SET beat = beat + 1 WHERE name = 'cluster' AND token = {token}; {held}{sql}; \
              COMMIT; {}",
             LeaseRow::query(&self.database),
             db = self.database,
@@ -475,6 +486,11 @@ impl Journal {
     /// As [`Journal::beat`].
     pub async fn write(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> Result<(), WriteError> {
         self.fenced(token, &self.entry(token, run, seq, step, body)).await
+    }
+
+    /// The same in one transaction with the next write.
+    pub(crate) fn write_with_next(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) {
+        self.held = format!("{}; ", self.entry(token, run, seq, step, body));
     }
 
     /// Replaces the plan of a run, and with it the state, if there is one.

@@ -62,6 +62,36 @@ impl Journal {
         Ok(runs)
     }
 
+    /// The entries of a run in their order: when each was written, in UTC, and its body.
+    ///
+    /// # Errors
+    /// When no node can be asked.
+    pub(crate) async fn entries(&mut self, run: &str) -> Result<Vec<(String, Value)>, ClusterError> {
+        let sql =
+            format!("SELECT at, body FROM {}.journal WHERE run = {} ORDER BY seq", self.database, quote_text(run));
+        let rows = match self.read(&sql).await {
+            // Somebody has dropped the table.
+            Err(error) if error.names_nothing() => return Ok(Vec::new()),
+            read => read?,
+        };
+        let json = |text: String| serde_json::from_str(&text).unwrap_or_default();
+        rows.iter().map(|row| Ok((row.get(0)?, json(row.get(1)?)))).collect()
+    }
+
+    /// Leaves an entry for the holder of the lease, under a name that it waits for. The first entry of a name stays.
+    ///
+    /// # Errors
+    /// When no node takes the write.
+    pub(crate) async fn leave_message(&mut self, name: &str, body: &Value) -> Result<(), ClusterError> {
+        let sql = format!(
+            "INSERT IGNORE INTO {}.journal (run, seq, token, at, step, body) VALUES ({}, 0, 0, UTC_TIMESTAMP(6), 'message', {})",
+            self.database,
+            quote_text(name),
+            quote_text(&body.to_string())
+        );
+        self.session().await?.query(&sql).await.map(drop)
+    }
+
     /// The newest runs of a kind with that title, newest first.
     ///
     /// # Errors

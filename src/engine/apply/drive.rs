@@ -117,11 +117,7 @@ async fn carry_out(
     if let Action::Toi { .. } = action {
         // What the server said of a statement that no schema shows is known from here only.
         let body = body(machine.state(), &executor.turns.out, executor.cx.gtids);
-        match executor.cx.run.writer.write("toi_answered", &body).await {
-            Err(JournalError::Lost(text)) => return machine.step(Input::LeaseLost(text)),
-            Err(error @ JournalError::Unwritable(_)) => executor.cx.hint(error.to_string()),
-            Ok(()) => {}
-        }
+        executor.cx.run.writer.write_behind("toi_answered", body).await;
     }
     effects
 }

@@ -23,7 +23,7 @@ use crate::cluster::journal::{NewRun, WITHIN};
 use crate::config::Settings;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{NO_BALANCER, Plan};
+use crate::plan::{Method, NO_BALANCER, Plan};
 use crate::report::track::legs;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
 use context::Context;
@@ -92,6 +92,10 @@ pub(super) async fn apply_for(
     sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
+    if plan.passes.iter().any(|pass| !matches!(pass.method, Method::Toi | Method::Rows)) {
+        // From here on it counts who is connected to a node.
+        connector.close_kept_sessions().await;
+    }
     let fleet = balancers(&mut plan, connector, settings).await?;
     let mut aside = request.aside.clone();
     if let Some(around) = &around {
@@ -167,11 +171,7 @@ pub(super) async fn go(
         "measured": cx.measured,
     });
     let body = drive::body(machine.state(), &turns.out, cx.gtids);
-    let written = match cx.run.writer.write("end", &body).await {
-        Ok(()) => cx.run.writer.finish(ending.outcome.into(), &summary).await,
-        Err(error) => Err(error),
-    };
-    if let Err(error) = written {
+    if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));
     }

@@ -1,5 +1,7 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
+use futures_util::future::join_all;
+
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::server_error;
@@ -65,7 +67,29 @@ impl Nodes {
     }
 
     pub(crate) async fn last_committed(&mut self, node: usize) -> Result<u64, ClusterError> {
-        Ok(self.provider(node).await?.last_committed)
+        last_committed(self.observer(node).await?).await
+    }
+
+    /// The same of all nodes at once.
+    pub(crate) async fn all_last_committed(&mut self) -> Vec<Result<u64, ClusterError>> {
+        self.on_all(async |_, session| last_committed(session).await).await
+    }
+
+    /// Looks at all nodes at once, each with its number.
+    pub(crate) async fn on_all<T>(
+        &mut self,
+        look: impl AsyncFn(usize, &mut Session) -> Result<T, ClusterError>,
+    ) -> Vec<Result<T, ClusterError>> {
+        let (connector, look) = (&self.connector, &look);
+        let nodes = self.observers.iter_mut().zip(&self.all).enumerate();
+        join_all(nodes.map(|(number, (observer, node))| async move {
+            let session = match observer.take().filter(Session::is_usable) {
+                Some(session) => session,
+                None => connector.observer(node).await?,
+            };
+            look(number, observer.insert(session)).await
+        }))
+        .await
     }
 
     /// Closes a client's session. One that has left by itself is closed.
@@ -82,4 +106,10 @@ impl Nodes {
             session.close().await;
         }
     }
+}
+
+async fn last_committed(session: &mut Session) -> Result<u64, ClusterError> {
+    let status = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_last_committed'").await?;
+    // A node outside of every component says -1.
+    Ok(status.first().and_then(|row| row.get(1).ok()).unwrap_or_default())
 }

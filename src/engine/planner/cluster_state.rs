@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::rates;
+use super::{Carried, rates};
 use crate::cluster::{ClusterError, Connector, facts};
 use crate::config::Settings;
 use crate::ddl::ServerProfile;
@@ -35,11 +35,18 @@ impl ClusterState {
         connector: &Connector,
         settings: &Settings,
         patience: Duration,
+        carried: Option<Carried>,
     ) -> Result<Self, Failure> {
         connector.waits_for("looking at the nodes");
-        let clean = database::clean(connector);
-        let (nodes, rates, ()) =
-            tokio::join!(observe(connector, SAMPLE, patience), rates::learn(connector, settings), clean);
+        let (nodes, rates, ()) = match carried {
+            // As long as the questions take is long enough to see a pause.
+            Some(Carried { rates }) => (observe(connector, Duration::ZERO, patience).await, rates, ()),
+            None => tokio::join!(
+                observe(connector, SAMPLE, patience),
+                rates::learn(connector, settings),
+                database::clean(connector)
+            ),
+        };
         reference(&nodes)?;
         Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
     }

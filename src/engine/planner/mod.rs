@@ -39,7 +39,7 @@ use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
-use crate::plan::{Analyzer, Named, Override, Plan, named_in_plan, reanalyze};
+use crate::plan::{Analyzer, Named, Override, Plan, Rates, named_in_plan, reanalyze};
 
 /// The default timeout for queries that check rows.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -61,13 +61,32 @@ pub struct Request {
     pub check_timeout: Duration,
     /// Whether the plan is about to run, by the account that asks.
     pub to_run: bool,
+    /// What the command knows from the statement before, where it plans a tool's statements one by one.
+    pub carried: Option<Carried>,
+}
+
+/// What need not be found out again for each statement of a tool. The tool's own session has parsed the statement, and the scratch
+/// databases of killed processes were dropped before the first one.
+#[derive(Clone, Copy, Debug)]
+pub struct Carried {
+    /// How fast the servers are.
+    pub rates: Rates,
 }
 
 impl Request {
     /// The way up of these texts, about to run, with the defaults of `schema apply`.
     pub(crate) fn new(texts: Vec<Text>, database: Option<String>) -> Self {
         let (way, wanted) = (Direction::Up, Override::Auto);
-        Self { texts, way, database, wanted, accepted: Vec::new(), check_timeout: CHECK_TIMEOUT, to_run: true }
+        Self {
+            texts,
+            way,
+            database,
+            wanted,
+            accepted: Vec::new(),
+            check_timeout: CHECK_TIMEOUT,
+            to_run: true,
+            carried: None,
+        }
     }
 }
 
@@ -86,6 +105,7 @@ struct Choices<'a> {
     accepted: &'a [String],
     check_timeout: Duration,
     stage: Stage,
+    carried: Option<Carried>,
 }
 
 /// Plans on a live cluster. Reads only.
@@ -94,9 +114,10 @@ struct Choices<'a> {
 /// A text that cannot be planned (exit 2), or a cluster of which too little can be seen (exit 4). What is merely
 /// refused is in the plan and in the findings.
 pub async fn plan(connector: &Connector, settings: &Settings, request: &Request) -> Result<Planned, Failure> {
-    let Request { wanted, ref accepted, check_timeout, way, .. } = *request;
+    let Request { wanted, ref accepted, check_timeout, way, carried, .. } = *request;
     let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
-    let planning = Planning::observe(connector, settings, Choices { wanted, accepted, check_timeout, stage }).await?;
+    let planning =
+        Planning::observe(connector, settings, Choices { wanted, accepted, check_timeout, stage, carried }).await?;
     let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
     let database = database.as_deref();
 
@@ -111,9 +132,12 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     if analyses.statements.is_empty() {
         return Err(nothing_to_do(&texts, way, analyses.left_out));
     }
-    let unparsed = planning.check_syntax(&analyses.statements).await?;
     let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
-    let mut rehearsed = planning.rehearse(&tables, analyses.statements, anew).await?;
+    let (unparsed, rehearsed) = tokio::join!(
+        planning.check_syntax(&analyses.statements),
+        planning.rehearse(&tables, analyses.statements.clone(), anew)
+    );
+    let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
     rehearsed.refused.extend(unparsed);
     let mut planned = decide(&planning, tables, rehearsed).await?;
     planned.plan.left_out = analyses.left_out;
@@ -134,7 +158,8 @@ pub(crate) async fn recheck(
 ) -> Result<Planned, Failure> {
     let accepted: Vec<String> = saved.accepted.iter().chain(accepted).cloned().collect();
     let check_timeout = saved.check_timeout.unwrap_or(CHECK_TIMEOUT);
-    let choices = Choices { wanted: saved.wanted, accepted: &accepted, check_timeout, stage: Stage::BeforeRun };
+    let choices =
+        Choices { wanted: saved.wanted, accepted: &accepted, check_timeout, stage: Stage::BeforeRun, carried: None };
     let planning = Planning::observe(connector, settings, choices).await?;
 
     // Its calls are expanded, and its statements rewritten.
@@ -157,6 +182,12 @@ async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Reh
     planning.order_and_seal(&tables, &mut plan).await;
     let findings = planning.preflight(tables, &plan).await?;
     Ok(Planned { plan, findings })
+}
+
+/// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.
+pub(crate) fn only_comments(texts: &[Text]) -> bool {
+    let is_comment = |text: &str| !text.trim().is_empty() && crate::sql::without_comments(text).is_empty();
+    !texts.is_empty() && texts.iter().all(|text| str::from_utf8(&text.bytes).is_ok_and(is_comment))
 }
 
 /// A plan of nothing is a mistake of whoever asked for it: a wrong file, a pipe that broke, the other way.

@@ -22,7 +22,7 @@ use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::{
     Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, whole_up_to,
+    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, whole_up_to,
 };
 
 /// How long a run that is to begin waits for nodes that have to catch up first.
@@ -61,7 +61,8 @@ impl<'a> Planning<'a> {
     ) -> Result<Self, Failure> {
         let to_run = choices.stage == Stage::BeforeRun;
         let mut cluster =
-            ClusterState::observe(connector, settings, if to_run { CATCH_UP } else { Duration::ZERO }).await?;
+            ClusterState::observe(connector, settings, if to_run { CATCH_UP } else { Duration::ZERO }, choices.carried)
+                .await?;
         let read_only = seen_nodes(&cluster.nodes).find(|(_, facts)| accounts::is_read_only(facts));
         let read_only = read_only.map(|(_, facts)| facts.account.clone()).filter(|_| !to_run);
         if settings.changed_by_another && !to_run || read_only.is_some() {
@@ -115,7 +116,9 @@ impl<'a> Planning<'a> {
 
     /// The statements that the server's own parser refuses.
     pub(super) async fn check_syntax(&self, analyses: &[Analysis]) -> Result<BTreeMap<usize, Reason>, Failure> {
-        self.connector.waits_for("checking the syntax on a server");
+        if self.choices.carried.is_some() {
+            return Ok(BTreeMap::new());
+        }
         syntax::check(self.connector, self.spare, analyses).await.map_err(unseen)
     }
 
@@ -205,6 +208,8 @@ impl<'a> Planning<'a> {
         if row_checks::rule_out_copies(self.connector, self.spare, &plan, &mut analyses, &self.choices).await {
             plan = build(analyses, &situation);
         }
+        let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
+        add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 

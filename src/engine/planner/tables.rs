@@ -45,8 +45,21 @@ pub(super) async fn read_tables(
 ) -> KnownTables {
     let mut catalog = Catalog::new(profile.settings.clone());
     catalog.default_database = database.map(ToOwned::to_owned);
-    know_names(connector, &mut catalog).await;
     let names: Vec<TableName> = named.tables.iter().cloned().collect();
+    let dropped: Vec<String> = named.dropped.iter().cloned().collect();
+    let look = async |which: Tables<'_>, any: bool| match any {
+        true => connector.observe_all(async |session| tables(session, which).await).await,
+        false => Vec::new(),
+    };
+    let definitions =
+        async { if names.is_empty() && dropped.is_empty() { None } else { Some(snapshots(connector, &names).await) } };
+    let ((), snapshots, mut sizes, of_databases, programs) = tokio::join!(
+        know_names(connector, &mut catalog),
+        definitions,
+        look(Tables::Named(&names), !names.is_empty()),
+        look(Tables::Of(&dropped), !dropped.is_empty()),
+        programs::read(connector, named, profile)
+    );
     let mut seen = KnownTables {
         named: names.clone(),
         before: catalog.clone(),
@@ -54,21 +67,9 @@ pub(super) async fn read_tables(
         sizes: BTreeMap::new(),
         definitions: BTreeMap::new(),
         findings: Vec::new(),
-        programs: None,
+        programs,
     };
-    let dropped: Vec<String> = named.dropped.iter().cloned().collect();
-    if names.is_empty() && dropped.is_empty() {
-        seen.programs = programs::read(connector, named, profile).await;
-        return seen;
-    }
-    let look = async |which: Tables<'_>| connector.observe_all(async |session| tables(session, which).await).await;
-    let (snapshots, mut sizes, of_databases, programs) = tokio::join!(
-        snapshots(connector, &names),
-        look(Tables::Named(&names)),
-        look(Tables::Of(&dropped)),
-        programs::read(connector, named, profile)
-    );
-    seen.programs = programs;
+    let Some(snapshots) = snapshots else { return seen };
     sizes.extend(of_databases);
     // A node that could not be asked has a check of its own.
     let mut doc_ids: BTreeMap<TableName, Option<bool>> = BTreeMap::new();
@@ -145,8 +146,14 @@ async fn know_names(connector: &Connector, catalog: &mut Catalog) {
 }
 
 async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), ClusterError> {
-    let sql = "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata";
-    for row in session.query(sql).await?.iter() {
+    const DATABASES: &str =
+        "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata";
+    const PROGRAMS: &str = "SELECT trigger_schema, 'TRIGGER', trigger_name FROM information_schema.triggers UNION ALL \
+        SELECT routine_schema, routine_type, routine_name FROM information_schema.routines UNION ALL \
+        SELECT event_schema, 'EVENT', event_name FROM information_schema.events";
+    const ACCOUNTS: &str = "SELECT user, host FROM mysql.user";
+    session.send_ahead(&[DATABASES, PROGRAMS, ACCOUNTS]).await?;
+    for row in session.query(DATABASES).await?.iter() {
         let (charset, collation) = (row.get(1)?, row.get(2)?);
         // Where the server hides a program from the account, it would not let it be dropped either.
         let known = Database {
@@ -159,10 +166,7 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
         catalog.databases.insert(row.get(0)?, known);
     }
     catalog.all_databases = true;
-    let sql = "SELECT trigger_schema, 'TRIGGER', trigger_name FROM information_schema.triggers UNION ALL \
-               SELECT routine_schema, routine_type, routine_name FROM information_schema.routines UNION ALL \
-               SELECT event_schema, 'EVENT', event_name FROM information_schema.events";
-    for row in session.query(sql).await?.iter() {
+    for row in session.query(PROGRAMS).await?.iter() {
         let kind = match row.get::<String>(1)?.as_str() {
             "TRIGGER" => Kind::CreateTrigger,
             "PROCEDURE" => Kind::CreateProcedure,
@@ -174,7 +178,7 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
         home.programs.insert((kind.name(), row.get::<String>(2)?.to_lowercase()));
     }
     // Without a privilege on it accounts stay unknown.
-    if let Ok(rows) = session.query("SELECT user, host FROM mysql.user").await {
+    if let Ok(rows) = session.query(ACCOUNTS).await {
         let accounts: Result<Vec<(String, String)>, ClusterError> =
             rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect();
         catalog.know_accounts(accounts?);

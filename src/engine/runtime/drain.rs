@@ -22,6 +22,7 @@ const READY_WITHIN: Duration = Duration::from_secs(15);
 
 /// Keeps new sessions away from a node. Do not drop this half-way: the outcome of an order to a balancer would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    run.connector.close_kept_sessions().await;
     run.writer.avoid(Some(&saved.node)).await;
     run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
     run.fleet.drain(saved).await

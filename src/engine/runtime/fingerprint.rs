@@ -5,7 +5,7 @@ use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
 use crate::plan::PlannedStatement;
 use crate::plan::facts::TableName;
-use crate::verify::{Definition, Object, ObjectKind, Scope};
+use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
 
 /// The objects that a pass is about.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +78,15 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
 /// # Errors
 /// When the node cannot be asked, or a definition cannot be read.
 pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Result<String, ClusterError> {
-    let mut snapshot = snapshot(session, &objects.scope).await?;
+    fingerprint_of(snapshot(session, &objects.scope).await?, objects, session.node())
+}
+
+/// The same over what a node has shown.
+pub(super) fn fingerprint_of(
+    mut snapshot: SchemaSnapshot,
+    objects: &Objects,
+    node: &str,
+) -> Result<String, ClusterError> {
     snapshot.objects.retain(|object, _| {
         object.kind != ObjectKind::Trigger
             || objects.passing.iter().all(|(database, name)| *database != object.database || *name != object.name)
@@ -92,8 +100,7 @@ pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Res
     }
     snapshot.fingerprint().ok_or_else(|| {
         ClusterError::Unsupported(format!(
-            "The definition of an object on node {} cannot be read, so it cannot be compared.",
-            session.node()
+            "The definition of an object on node {node} cannot be read, so it cannot be compared."
         ))
     })
 }

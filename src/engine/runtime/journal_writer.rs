@@ -66,6 +66,8 @@ enum Order {
         around: Option<String>,
         state: RunState,
         summary: Value,
+        /// The number and the body of the last entry.
+        last: Option<(u64, Value)>,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
     Avoid {
@@ -258,6 +260,16 @@ impl JournalWriter {
         self.ask(|done| Order::Write { run, seq, step, body, done }).await
     }
 
+    /// The same without waiting, for an entry that no action depends on. The next one is written after it.
+    pub(crate) async fn write_behind(&mut self, step: &str, body: Value) {
+        self.seq += 1;
+        let (done, _) = oneshot::channel();
+        let _ = self
+            .orders
+            .send(Order::Write { run: self.run.clone(), seq: self.seq, step: step.to_owned(), body, done })
+            .await;
+    }
+
     /// The run goes on with another plan, from this state; without one nothing was done yet. Both are written, or neither is.
     ///
     /// # Errors
@@ -289,8 +301,23 @@ impl JournalWriter {
     /// # Errors
     /// See [`JournalError`].
     pub async fn finish(&mut self, state: RunState, summary: &Value) -> Result<(), JournalError> {
+        self.finish_with(None, state, summary).await
+    }
+
+    /// The same with the body of a last entry. Both are written, or neither is.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub(crate) async fn finish_with(
+        &mut self,
+        last: Option<Value>,
+        state: RunState,
+        summary: &Value,
+    ) -> Result<(), JournalError> {
+        self.seq += 1;
         let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
-        self.ask(|done| Order::Finish { run, around, state, summary, done }).await
+        let last = last.map(|body| (self.seq, body));
+        self.ask(|done| Order::Finish { run, around, state, summary, last, done }).await
     }
 
     /// Closes a run that a person has ended by hand.
@@ -369,6 +396,7 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
     parts.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // For nested runs, this is the inner run's recorder.
     let mut recorder: Option<(String, Recorder)> = None;
+    let mut has_track = false;
     // Whoever takes the run over goes on with higher numbers.
     let mut part = token << 24;
     loop {
@@ -386,8 +414,8 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                     continue;
                 }
                 Some(Order::Record { run, recorder: recording, done }) => {
-                    match journal.create_track().await {
-                        Ok(()) => recorder = Some((run, recording)),
+                    match if has_track { Ok(()) } else { journal.create_track().await } {
+                        Ok(()) => (recorder, has_track) = (Some((run, recording)), true),
                         Err(error) => tracing::info!("No record of the run is kept: {error}"),
                     }
                     let _ = done.send(());
@@ -408,15 +436,22 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 Some(Order::ChangePlan { run, plan, entry, done }) => {
                     (journal.change_plan(token, &run, &plan, entry.as_ref()).await, Some(done))
                 }
-                Some(Order::Finish { run, around: Some(around), state, summary, done }) => {
+                Some(Order::Finish { run, around: Some(around), state, summary, last, done }) => {
                     beats.reset();
+                    last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
+                    // The tool goes on meanwhile. What the record holds is taken before its next run begins.
+                    let (outcome, done) = match outcome {
+                        Ok(()) => (done.send(Ok(())).or(Ok(())), None),
+                        failed => (failed, Some(done)),
+                    };
                     if let Some((of, recorder)) = recorder.take() {
                         let _ = timeout(LAST_PART, recorder.write(&mut journal, &of, &mut part, true)).await;
                     }
-                    (outcome, Some(done))
+                    (outcome, done)
                 }
-                Some(Order::Finish { run, around: None, state, summary, done }) => {
+                Some(Order::Finish { run, around: None, state, summary, last, done }) => {
+                    last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish(token, &run, state, &summary).await;
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
@@ -442,7 +477,9 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
         }
         match outcome {
             (outcome, Some(done)) => {
-                let _ = done.send(outcome);
+                if let Err(Err(WriteError::Cluster(error))) = done.send(outcome) {
+                    tracing::warn!("The journal could not be written: {error}");
+                }
             }
             (Err(WriteError::Cluster(error)), None) => tracing::warn!("The lease's heartbeat failed: {error}"),
             _ => {}

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::fingerprint::{Objects, fingerprint};
-use crate::cluster::{ClusterError, Connector, Node, Session};
+use super::fingerprint::{Objects, fingerprint_of};
+use crate::cluster::{ClusterError, Connector, Node, Session, snapshot, snapshot_queries};
 use crate::plan::check::names;
+use crate::verify::SchemaSnapshot;
 
 /// The state of a node's provider, in one round trip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,14 +81,16 @@ pub(crate) fn changes_or(words: &[&str]) -> String {
 
 /// The statements of other sessions that change one of these tables. An applier that works on a statement which came
 /// to all nodes shows its text, and the command `Sleep` (seen on 10.11.19). One that has not got to it shows nothing.
+fn busy_query() -> String {
+    format!(
+        "SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE (COMMAND IN ('Query', 'Execute') OR USER = '{APPLIER}') AND \
+         {} AND ID <> CONNECTION_ID()",
+        changes_or(&[])
+    )
+}
+
 async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, ClusterError> {
-    let rows = session
-        .query(&format!(
-            "SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE (COMMAND IN ('Query', 'Execute') OR USER = \
-             '{APPLIER}') AND {} AND ID <> CONNECTION_ID()",
-            changes_or(&[])
-        ))
-        .await?;
+    let rows = session.query(&busy_query()).await?;
     for row in rows.iter() {
         let info: String = row.get("INFO")?;
         if objects.tables.iter().any(|table| names(&info, &table.table)) {
@@ -104,6 +107,8 @@ async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, 
 pub(crate) struct Look {
     pub(crate) provider: Provider,
     pub(crate) schema: String,
+    /// What that is the fingerprint of.
+    pub(crate) definitions: SchemaSnapshot,
     pub(crate) busy: Option<Busy>,
     /// A value that does not fit, or is not known to fit.
     pub(crate) misfit: Option<String>,
@@ -127,17 +132,18 @@ pub(crate) async fn read_node(
         *observer = Some(connector.observer(node).await?);
     }
     let Some(session) = observer else { return Err(ClusterError::Unusable { node: node.name.clone() }) };
+    let queries: Vec<String> =
+        [PROVIDER.to_owned(), busy_query()].into_iter().chain(snapshot_queries(&objects.scope)).collect();
+    session.send_ahead(&queries.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     let provider = provider(session).await?;
     if !provider.primary {
         let text = format!("Node {} has lost the other nodes (wsrep_cluster_status).", node.name);
         return Err(ClusterError::Unsupported(text));
     }
-    Ok(Look {
-        schema: fingerprint(session, objects).await?,
-        busy: busy(session, objects).await?,
-        misfit: None,
-        provider,
-    })
+    // In this order a statement that ends meanwhile is seen, at work or in the definitions.
+    let (busy, definitions) = (busy(session, objects).await?, snapshot(session, &objects.scope).await?);
+    let schema = fingerprint_of(definitions.clone(), objects, session.node())?;
+    Ok(Look { provider, schema, definitions, busy, misfit: None })
 }
 
 /// For each schema one of the nodes that hold it, by number: one that is level with the cluster where there is one.
@@ -162,7 +168,13 @@ mod tests {
     fn one_node_of_each_schema_answers_for_its_rows() {
         let node = |schema: &str, state| {
             let provider = Provider { state, desync: state != 4, ..Provider::default() };
-            Ok(Look { provider, schema: schema.into(), busy: None, misfit: None })
+            Ok(Look {
+                provider,
+                schema: schema.into(),
+                definitions: SchemaSnapshot::default(),
+                busy: None,
+                misfit: None,
+            })
         };
         let away = || Err(ClusterError::Unusable { node: "n2".into() });
         for (looks, asked) in [

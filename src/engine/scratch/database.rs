@@ -65,6 +65,8 @@ pub(crate) struct ScratchDatabase {
     numbered: Vec<String>,
     /// What scratch names begin with, up to their numbers.
     prefix: String,
+    /// The character set and collation of each database of the server, as options of CREATE DATABASE.
+    defaults: BTreeMap<String, String>,
     /// The databases that were asked for.
     wanted: BTreeSet<String>,
     /// How the servers print and compare names.
@@ -77,14 +79,17 @@ impl ScratchDatabase {
             names: BTreeMap::new(),
             numbered: Vec::new(),
             prefix: format!("{SCRATCH_PREFIX}{}_", session.thread_id()),
+            defaults: BTreeMap::new(),
             wanted: BTreeSet::new(),
             settings: settings.clone(),
         };
         // These two only describe the server; the query skips them.
-        let sql = "SELECT schema_name FROM information_schema.schemata WHERE LOWER(schema_name) NOT IN \
-                   ('information_schema', 'performance_schema')";
+        let sql = "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata WHERE \
+                   LOWER(schema_name) NOT IN ('information_schema', 'performance_schema')";
         for row in session.query(sql).await?.iter() {
-            scratch.name(&row.get::<String>(0)?);
+            let (database, charset, collation): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
+            scratch.name(&database);
+            scratch.defaults.insert(scratch.fold(&database), format!(" CHARACTER SET {charset} COLLATE {collation}"));
         }
         Ok(scratch)
     }
@@ -129,11 +134,7 @@ impl ScratchDatabase {
             return Ok(());
         }
         let scratch = self.name(database);
-        let sql = "SELECT default_character_set_name, default_collation_name FROM information_schema.schemata WHERE schema_name = ?";
-        let defaults = match session.query_with(sql, (database,)).await?.first() {
-            Some(row) => Some(format!(" CHARACTER SET {} COLLATE {}", row.get::<String>(0)?, row.get::<String>(1)?)),
-            None => may_be_made.then(String::new),
-        };
+        let defaults = self.defaults.get(&self.fold(database)).cloned().or_else(|| may_be_made.then(String::new));
         if let Some(defaults) = defaults {
             session.query(&format!("CREATE OR REPLACE DATABASE {}{defaults}", quote_name(&scratch))).await?;
         }
@@ -142,32 +143,32 @@ impl ScratchDatabase {
 
     /// Drops what was made. A session that was interrupted may still run a statement: another one drops it then, once it is gone.
     pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
+        self.drop_all(&mut session).await?;
+        session.close().await;
+        Ok(())
+    }
+
+    /// The same, where the session goes on.
+    pub(crate) async fn drop_all(&self, session: &mut Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
                 session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch))).await?;
             }
-            session.close().await;
         }
         Ok(())
     }
 
     /// Copies what the name stands for into the scratch database, without rows.
     pub(crate) async fn copy_one(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
-        // SHOW CREATE prints names in backquotes, and what refers to each other comes in any order.
-        let plain = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
-                     SET SESSION sql_mode = '', foreign_key_checks = 0";
-        let back = "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
-        session.query_all(plain).await?;
-        let copied = self.copied(session, name).await?;
-        session.query(back).await?;
-        Ok(copied)
+        self.copied(session, name, false).await
     }
 
-    async fn copied(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
+    /// `is_plain`: the session is copying another table, and has the settings for that.
+    async fn copied(&self, session: &mut Session, name: &TableName, is_plain: bool) -> Result<Likeness, ClusterError> {
         /// The last one is ER_BAD_DB_ERROR.
         const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
         let Some(scratch) = self.of(&name.database) else { return Ok(Likeness::None) };
-        let shown = match shown(session, &name.database, &name.table).await {
+        let shown = match shown(session, &show(&name.database, &name.table)).await {
             Ok(shown) => shown,
             Err(ClusterError::Server { code, .. }) if ABSENT.contains(&code) => return Ok(Likeness::Same),
             Err(ClusterError::Server { .. }) => return Ok(Likeness::None),
@@ -179,11 +180,31 @@ impl ScratchDatabase {
         if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > PARTITIONS {
             return Ok(Likeness::None);
         }
-        session.query(&format!("USE {}", quote_name(scratch))).await?;
         // The tables of a MERGE table are not here; without any it is as good. They are the last of its options.
         let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
         let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
-        let made = match self.run(session, &create, true).await {
+        // SHOW CREATE prints names in backquotes, and what refers to each other comes in any order.
+        const PLAIN: &str = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
+                             SET SESSION sql_mode = '', foreign_key_checks = 0";
+        const BACK: &str = "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
+        let (plain, back) = if is_plain { ("DO 0", "DO 0") } else { (PLAIN, BACK) };
+        let enter = format!("{plain}; USE {}", quote_name(scratch));
+        session.send_ahead(&[&enter, &create, &self.show(name), back]).await?;
+        session.query_all(&enter).await?;
+        let likeness = self.make_copy(session, name, &create, &shown).await?;
+        session.query(back).await?;
+        Ok(likeness)
+    }
+
+    /// Runs the statement that makes the copy of a table which the server has `shown` so.
+    async fn make_copy(
+        &self,
+        session: &mut Session,
+        name: &TableName,
+        create: &str,
+        shown: &str,
+    ) -> Result<Likeness, ClusterError> {
+        let made = match self.run(session, create, true).await {
             // It is here already.
             Err(ClusterError::Server { code: server_error::TABLE_EXISTS_ERROR, .. }) => Ok(()),
             made => made,
@@ -262,8 +283,12 @@ impl ScratchDatabase {
 
     /// What SHOW CREATE TABLE prints of a scratch table, in the names of the real databases.
     pub(crate) async fn shown(&self, session: &mut Session, name: &TableName) -> Result<String, ClusterError> {
-        let scratch = self.of(&name.database).map_or(name.database.as_str(), String::as_str);
-        Ok(self.real(&shown(session, scratch, &name.table).await?))
+        Ok(self.real(&shown(session, &self.show(name)).await?))
+    }
+
+    /// The query for that.
+    pub(crate) fn show(&self, name: &TableName) -> String {
+        show(self.of(&name.database).map_or(name.database.as_str(), String::as_str), &name.table)
     }
 
     /// The text with the real databases in the place of the scratch ones.
@@ -305,7 +330,7 @@ impl ScratchDatabase {
         let mut asked = BTreeSet::new();
         loop {
             let answer = match copying {
-                true => session.execute(sql, Some(LIMIT)).await.map(|_| ()),
+                true => session.query_all_within(sql, LIMIT).await.map(|_| ()),
                 false => session.one(sql, LIMIT).await.map(|_| ()),
             };
             let Err(error) = answer else { return Ok(()) };
@@ -315,10 +340,7 @@ impl ScratchDatabase {
             let Some(name) = self.missing(message).filter(|name| asked.insert(name.clone())) else { return Err(error) };
             let rows = session.query("SELECT DATABASE()").await?;
             let current = rows.iter().next().map(|row| row.get::<Option<String>>(0)).transpose()?.flatten();
-            match copying {
-                true => Box::pin(self.copied(session, &name)).await?,
-                false => Box::pin(self.copy_one(session, &name)).await?,
-            };
+            Box::pin(self.copied(session, &name, copying)).await?;
             if let Some(database) = current {
                 session.query(&format!("USE {}", quote_name(&database))).await?;
             }
@@ -379,14 +401,17 @@ fn partitions(shown: &str) -> usize {
     named.max(1) * counted.max().unwrap_or(1)
 }
 
-async fn shown(session: &mut Session, database: &str, table: &str) -> Result<String, ClusterError> {
+fn show(database: &str, table: &str) -> String {
     // The mode decides on the quotes and on what is printed at all, the zone on the defaults of a TIMESTAMP.
-    let show = format!(
+    format!(
         "SET STATEMENT sql_mode = '', sql_quote_show_create = 1, time_zone = DEFAULT FOR SHOW CREATE TABLE {}.{}",
         quote_name(database),
         quote_name(table)
-    );
-    let rows = session.query(&show).await?;
+    )
+}
+
+async fn shown(session: &mut Session, show: &str) -> Result<String, ClusterError> {
+    let rows = session.query(show).await?;
     Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
 }
 

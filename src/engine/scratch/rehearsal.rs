@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::database::{Likeness, ScratchDatabase, server_only};
-use super::session::{evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
+use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Settings;
@@ -48,7 +48,16 @@ pub(crate) async fn run_on_copies(
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
 ) -> Result<RehearsalResults, ClusterError> {
-    let mut session = on_trial(connector, node).await?;
+    let purpose = purpose(analyses);
+    let kept = match &purpose {
+        Some(purpose) => connector.kept_for(node, purpose).await,
+        None => None,
+    };
+    let is_set = kept.is_some();
+    let mut session = match kept {
+        Some(session) => session,
+        None => on_trial(connector, node).await?,
+    };
     let mut rehearsal = Rehearsal {
         scratch: ScratchDatabase::new(&mut session, settings).await?,
         dialect: settings.dialect,
@@ -58,11 +67,30 @@ pub(crate) async fn run_on_copies(
         unlike: BTreeSet::new(),
         routines: BTreeSet::new(),
         lost: false,
+        is_set,
         shown: RehearsalResults::new(),
     };
     let played = rehearsal.all(&mut session, analyses, tables).await;
-    rehearsal.scratch.end(session).await?;
+    rehearsal.scratch.drop_all(&mut session).await?;
+    match purpose.filter(|_| played.is_ok()) {
+        Some(purpose) => connector.keep_for(&purpose, session).await,
+        None => session.close().await,
+    }
     played.map(|()| rehearsal.shown)
+}
+
+/// What the session is set up for after the rehearsal. `None` where that does not serve another one: its SETs must all come first,
+/// and change nothing of how tables are copied.
+fn purpose(analyses: &[Analysis]) -> Option<String> {
+    const HARMLESS: [&str; 3] = ["SET foreign_key_checks = ", "SET sql_mode = ", "SET unique_checks = "];
+    let is_set = |analysis: &&Analysis| analysis.role == StatementRole::Session;
+    let sets: Vec<&str> = analyses.iter().take_while(is_set).map(|analysis| analysis.source.sql.as_str()).collect();
+    let is_harmless = |sql: &&str| {
+        let value = HARMLESS.iter().find_map(|head| sql.strip_prefix(head));
+        value.is_some_and(|value| value.chars().all(|char| char.is_ascii_alphanumeric() || "'_,".contains(char)))
+    };
+    let serves = sets.len() == analyses.iter().filter(is_set).count() && sets.iter().all(is_harmless);
+    serves.then(|| format!("rehearsal {}", sets.join(";")))
 }
 
 struct Rehearsal {
@@ -81,6 +109,8 @@ struct Rehearsal {
     routines: BTreeSet<String>,
     /// Something was not played that any table may depend on.
     lost: bool,
+    /// The session has run the SETs in an earlier rehearsal.
+    is_set: bool,
     shown: RehearsalResults,
 }
 
@@ -97,7 +127,9 @@ impl Rehearsal {
             if analysis.source.database != database {
                 database.clone_from(&analysis.source.database);
                 if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.of(name)) {
-                    server_only(session.query(&format!("USE {}", quote_name(scratch))).await)?;
+                    let enter = format!("USE {}", quote_name(scratch));
+                    session.send_ahead(&[&enter, SQL_MODE]).await?;
+                    server_only(session.query(&enter).await)?;
                 }
             }
             if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
@@ -106,6 +138,7 @@ impl Rehearsal {
                 continue;
             }
             match analysis.role {
+                StatementRole::Session if self.is_set => {}
                 StatementRole::Session => self.set(session, analysis).await?,
                 StatementRole::Change if self.unlike.contains(&analysis.index) => {}
                 StatementRole::Change if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) => {
@@ -250,15 +283,22 @@ impl Rehearsal {
         analysis: &Analysis,
         sql: &str,
     ) -> Result<Option<ServerChoice>, ClusterError> {
+        let shows: Vec<String> = self.to_show(analysis).map(|name| self.scratch.show(name)).collect();
+        let shows = shows.iter().map(String::as_str);
         let Some(rules) = analysis.judgement.algorithm else {
+            session.send_ahead(&[Session::as_one(sql).as_str()].into_iter().chain(shows).collect::<Vec<_>>()).await?;
             return self.scratch.run(session, sql, false).await.map(|()| None);
         };
         // A copy asks for the next row until there is none, so that even the copy of an empty table shows.
-        let before = rows_read(session).await?;
         let mut way = ServerChoice { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
         while let Some(lock) = way.lock
             && let Some(text) = in_this_way(sql, self.dialect, way.algorithm, lock)
         {
+            let one = Session::as_one(&text);
+            session
+                .send_ahead(&[ROWS_READ, &one, ROWS_READ].into_iter().chain(shows.clone()).collect::<Vec<_>>())
+                .await?;
+            let before = rows_read(session).await?;
             match self.scratch.run(session, &text, false).await {
                 Ok(()) => {
                     // ALGORITHM=INSTANT is taken for some copies too.
@@ -283,16 +323,18 @@ impl Rehearsal {
         Ok(copied.then_some(ServerChoice { algorithm: Algorithm::Copy, lock: analysis.judgement.lock }))
     }
 
+    /// The tables whose copies show what a statement leaves.
+    fn to_show<'a>(&'a self, analysis: &'a Analysis) -> impl Iterator<Item = &'a TableName> {
+        use Kind as K;
+        let defines = matches!(analysis.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex);
+        let shows = defines && !self.is_unsure(analysis);
+        analysis.effect.tables.iter().filter(move |name| shows && !self.reworded.contains(&self.fold(name)))
+    }
+
     /// How the tables of a statement are defined after it.
     async fn left(&self, session: &mut Session, analysis: &Analysis) -> Result<Vec<(TableName, String)>, ClusterError> {
-        use Kind as K;
         let mut left = Vec::new();
-        if !matches!(analysis.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex)
-            || self.is_unsure(analysis)
-        {
-            return Ok(left);
-        }
-        for name in analysis.effect.tables.iter().filter(|name| !self.reworded.contains(&self.fold(name))) {
+        for name in self.to_show(analysis) {
             match self.scratch.shown(session, name).await {
                 Ok(create) => left.push((name.clone(), create)),
                 // It has another name now.
@@ -455,8 +497,10 @@ fn names(sql: &str, words: &[&str]) -> bool {
     words.iter().any(|word| upper.contains(word))
 }
 
+const ROWS_READ: &str = "SHOW SESSION STATUS LIKE 'Handler_read_rnd_next'";
+
 async fn rows_read(session: &mut Session) -> Result<u64, ClusterError> {
-    let rows = session.query("SHOW SESSION STATUS LIKE 'Handler_read_rnd_next'").await?;
+    let rows = session.query(ROWS_READ).await?;
     rows.iter().next().map_or(Ok(0), |row| row.get(1))
 }
 

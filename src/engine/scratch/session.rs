@@ -15,8 +15,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(5);
 /// A session in which nothing is replicated, and that never waits for others.
 pub(crate) async fn unreplicated(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = connector.session(node).await?;
-    session.query("SET SESSION lock_wait_timeout = 1").await?;
-    alone(&mut session).await?;
+    session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {ALONE}")).await?;
     Ok(session)
 }
 
@@ -33,15 +32,12 @@ pub(crate) const AS_SENT: &str = "SET SESSION character_set_client = utf8mb4, SE
 /// The same again, after a SET of somebody else's.
 pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {
     let engines = ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
-    session.query(AS_SENT).await?;
-    session.query("COMMIT").await?;
-    alone(session).await?;
-    session.query(&format!("SET SESSION max_statement_time = {}", LIMIT.as_secs())).await?;
-    let engine = format!(
-        "SET SESSION default_storage_engine = IF(@@default_storage_engine IN ({engines}), @@default_storage_engine, 'InnoDB')"
+    let sql = format!(
+        "{AS_SENT}; COMMIT; {ALONE}; SET SESSION max_statement_time = {}; SET SESSION default_storage_engine = \
+         IF(@@default_storage_engine IN ({engines}), @@default_storage_engine, 'InnoDB')",
+        LIMIT.as_secs()
     );
-    session.query(&engine).await?;
-    Ok(())
+    session.query_all(&sql).await.map(drop)
 }
 
 /// Evaluates what a migration wrote, and says why not where that may do more than read: views and functions can hide it.
@@ -169,20 +165,21 @@ async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError
     Ok(charset.is_some_and(|charset| !UNSAFE_CHARSETS.contains(&charset.as_str())))
 }
 
+pub(crate) const SQL_MODE: &str = "SELECT @@SESSION.sql_mode";
+
 /// Whether the server reads quotes and names in this session as the text was read here.
 pub(crate) async fn reads_alike(session: &mut Session, dialect: Dialect) -> Result<bool, ClusterError> {
-    let mode: String = session.query("SELECT @@SESSION.sql_mode").await?.scalar()?.unwrap_or_default();
+    let mode: String = session.query(SQL_MODE).await?.scalar()?.unwrap_or_default();
     Ok(dialect.with_sql_mode(&mode) == dialect)
 }
 
 /// Keeps what a session writes on its node.
 pub(crate) async fn alone(session: &mut Session) -> Result<(), ClusterError> {
-    // One by one: each must be in force before anything is written.
-    for sql in ["SET SESSION wsrep_on = OFF", "SET SESSION sql_log_bin = 0"] {
-        session.query(sql).await?;
-    }
-    Ok(())
+    session.query_all(ALONE).await.map(drop)
 }
+
+/// Two statements: each must be in force before anything is written. What follows an error is not run.
+const ALONE: &str = "SET SESSION wsrep_on = OFF; SET SESSION sql_log_bin = 0";
 
 /// Engines whose tables keep nothing outside of their database.
 const ENGINES: &[&str] = &[

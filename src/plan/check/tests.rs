@@ -31,6 +31,7 @@ fn rolling_plan() -> Plan {
         rates: None,
         basis: None,
         sent: None,
+        rolls_back: false,
     }
 }
 

@@ -4,6 +4,7 @@
 //! whole statement (measured on 10.11.19). A roll stalls no client; its price is time.
 
 pub(crate) mod rates;
+pub(crate) mod round_trips;
 pub(crate) mod work;
 
 use std::time::Duration;

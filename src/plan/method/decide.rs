@@ -167,6 +167,14 @@ fn toi_verdict(question: &Question) -> Suitability {
         let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
         return Suitability::yes(Reason::new("stall-within-policy", text));
     }
+    // Rounded, the two figures may read the same.
+    let (wait, allowed) = match seconds(worst) == allowed {
+        true => (
+            format!("about {}, at worst {:.0} ms", seconds(stall), (worst * 1e3).floor() + 1.0),
+            format!("{:.0} ms", limit * 1e3),
+        ),
+        false => (wait, allowed),
+    };
     let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
     Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
 }
@@ -341,7 +349,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
             |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
         );
         alternatives.push(Reason::new(
-            "toi-in-a-window",
+            reason_code::TOI_IN_A_WINDOW,
             format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
         ));
     }

@@ -107,8 +107,8 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
     }
 }
 
-fn one_line(sql: &str) -> String {
-    let mut text = sql.split_whitespace().collect::<Vec<_>>().join(" ");
+pub(crate) fn one_line(sql: &str) -> String {
+    let mut text = crate::sql::without_comments(sql).split_whitespace().collect::<Vec<_>>().join(" ");
     if text.chars().count() > 100 {
         text = text.chars().take(97).collect();
         text.push_str("...");

@@ -17,13 +17,19 @@ use crate::sql::without_secrets;
 
 /// How often a node's progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
-/// How often a node is asked whether it has finished the statement.
+/// How often a node is asked whether it has finished the statement. At first it is asked sooner.
 const COMMITTED: Duration = Duration::from_millis(10);
 /// How long the statement may wait for a lock on the node that it is sent to, before it is replicated. In seconds.
 const LOCK_WAIT_SECONDS: u64 = 5;
 /// How long the node that has the statement may be out of service before its answer is no longer waited for. A node
 /// that was voted out can hold its clients' statements for ever (seen on 10.11.19: "Waiting for certification").
 const OUT_OF_SERVICE: Duration = Duration::from_secs(30);
+
+/// Keep the limits of the migration's session while a statement in TOI has others, and bring them back.
+const SAVE_LIMITS: &str =
+    "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
+const OWN_LIMITS: &str =
+    "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time";
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: the server would need a more expensive ALGORITHM than the one that
 /// was asked for.
@@ -118,8 +124,8 @@ impl Sender {
                     return Err(error);
                 }
                 open.forget_database();
-                let limits = "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time";
-                Ok(open.session.query(limits).await.ok().map(|_| open))
+                open.owes = Some(OWN_LIMITS);
+                Ok(Some(open))
             }
             Self::Client(client) => client.execute(sql).await.map(|()| None),
         }
@@ -128,12 +134,12 @@ impl Sender {
 
 /// The session of the migration, ready for the statement of the pass.
 async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
-    let mut open = MigrationSession::take(cx).await?;
-    if let Some(statement) = cx.statement(0) {
+    let statement = cx.statement(0);
+    let mut open = MigrationSession::take_for(cx, statement, &[SAVE_LIMITS, &reaches_all_query("")]).await?;
+    if let Some(statement) = statement {
         open.reach(cx, statement).await?;
     }
-    let limits = "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
-    open.session.query(limits).await?;
+    open.session.query(SAVE_LIMITS).await?;
     reaches_all(&mut open.session, "").await?;
     Ok(Sender::Migration(open))
 }
@@ -196,10 +202,12 @@ async fn deliver(
 /// what the writer needed, and a minute: a slower disk is no failure.
 async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Duration) -> Result<(), ClusterError> {
     let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
-    let target = cx.nodes.last_committed(cx.nodes.writer).await?;
+    let mut reached = cx.nodes.all_last_committed().await;
+    let target = reached[cx.nodes.writer].clone()?;
     let mut next = Instant::now() + PROGRESS;
     for node in cx.nodes.others() {
-        while cx.nodes.last_committed(node).await? < target {
+        let mut pause = COMMITTED / 8;
+        while reached[node].clone()? < target {
             if Instant::now() > deadline {
                 let text = format!("{} has not finished the statement that the others have.", cx.name(node));
                 return Err(ClusterError::Unsupported(text));
@@ -208,7 +216,9 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
                 next = Instant::now() + PROGRESS;
                 report_progress(cx, statement).await;
             }
-            sleep(COMMITTED).await;
+            sleep(pause).await;
+            pause = COMMITTED.min(pause * 2);
+            reached[node] = cx.nodes.last_committed(node).await;
         }
     }
     Ok(())
@@ -220,16 +230,18 @@ pub(crate) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, C
     Ok(session)
 }
 
-/// Makes a session one whose statements reach all nodes. `before` runs in it first.
-async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
+fn reaches_all_query(before: &str) -> String {
     // What ends a statement on one node ends it on no other. And whatever the migration's own settings did, the last
     // word on whether the statement reaches the others is had here.
-    let sets = session
-        .query_all(&format!(
-            "SET SESSION wsrep_OSU_method = 'TOI', lock_wait_timeout = {LOCK_WAIT_SECONDS}{before}; SET SESSION \
-             max_statement_time = 0; SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI'"
-        ))
-        .await?;
+    format!(
+        "SET SESSION wsrep_OSU_method = 'TOI', lock_wait_timeout = {LOCK_WAIT_SECONDS}{before}; SET SESSION max_statement_time = 0; \
+         SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI'"
+    )
+}
+
+/// Makes a session one whose statements reach all nodes. `before` runs in it first.
+async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
+    let sets = session.query_all(&reaches_all_query(before)).await?;
     let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();
     if reaches_all != Some(true) {
         return Err(ClusterError::Unsupported(format!(

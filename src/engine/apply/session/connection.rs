@@ -33,6 +33,8 @@ pub(crate) struct MigrationSession {
     pub(crate) row_count: i64,
     /// The character set in which the migration has its statements read, where that is not utf8mb4.
     pub(crate) charset: Option<String>,
+    /// A SET that has to run before the session is used again.
+    pub(crate) owes: Option<&'static str>,
 }
 
 impl MigrationSession {

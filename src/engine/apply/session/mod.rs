@@ -10,7 +10,7 @@ pub(crate) mod saved_values;
 use std::time::Duration;
 
 use super::context::{Context, failed_by};
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, quote_name};
 use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
@@ -26,7 +26,15 @@ impl MigrationSession {
     async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
         let mut session = cx.nodes.on_writer().await?;
         session.query(&format!("SET {OWN_SESSION} = 1")).await?;
-        Ok(Self { session, dialect: cx.plan.dialect(), database: None, done: 0, row_count: 0, charset: None })
+        Ok(Self {
+            session,
+            dialect: cx.plan.dialect(),
+            database: None,
+            done: 0,
+            row_count: 0,
+            charset: None,
+            owes: None,
+        })
     }
 
     /// A session beside the migration's own, with the database and the settings of a statement.
@@ -42,10 +50,36 @@ impl MigrationSession {
 
     /// Takes the migration's session out of the context. Whoever fails does not put it back, so the next one begins with what was saved.
     pub(crate) async fn take(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
-        if let Some(mut open) = cx.session.open.take()
-            && open.session.query("DO 0").await.is_ok()
-        {
-            return Ok(open);
+        Self::take_for(cx, None, &[]).await
+    }
+
+    /// The same for a caller that reaches this statement next, and then sends these. Where no step stands before the statement, all of
+    /// that is one round trip.
+    pub(crate) async fn take_for(
+        cx: &mut Context<'_>,
+        statement: Option<&PlannedStatement>,
+        then: &[&str],
+    ) -> Result<Self, ClusterError> {
+        if let Some(mut open) = cx.session.open.take() {
+            // It also shows that the session lives.
+            let first = open.owes.take().unwrap_or("DO 0");
+            let has_steps = |up_to: usize| {
+                cx.plan
+                    .statements
+                    .iter()
+                    .any(|one| one.index > open.done && one.index <= up_to && !one.source.steps.is_empty())
+            };
+            let statement = statement.filter(|statement| !has_steps(statement.index));
+            let database = statement
+                .and_then(|statement| statement.source.database.as_ref())
+                .filter(|name| open.database.as_ref() != Some(name));
+            let enter = database.map(|name| format!("USE {}", quote_name(name)));
+            let rest = enter.as_deref().into_iter().chain(then.iter().copied().filter(|_| statement.is_some()));
+            if open.session.send_ahead(&[first].into_iter().chain(rest).collect::<Vec<_>>()).await.is_ok()
+                && open.session.query(first).await.is_ok()
+            {
+                return Ok(open);
+            }
         }
         let open = Self::restore(cx).await?;
         // No drain waits for it.

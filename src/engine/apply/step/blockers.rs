@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::in_use::{DOUBT, InUse, Table, is};
-use crate::cluster::facts::signs_of_locks;
+use crate::cluster::facts::{signs_of_locks, signs_query};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
@@ -21,6 +20,13 @@ use crate::server_error;
 
 /// How often blockers are looked for.
 const LOOK: Duration = Duration::from_millis(100);
+
+const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
+    information_schema.METADATA_LOCK_INFO l LEFT JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID WHERE l.THREAD_ID <> \
+    CONNECTION_ID()";
+const LONG_TRANSACTIONS: &str = "SELECT trx_mysql_thread_id, p.USER, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds FROM \
+    information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE trx_started < NOW() - \
+    INTERVAL 1 SECOND AND p.USER <> 'system user'";
 
 /// Somebody who would hold a statement up.
 struct Blocker {
@@ -49,27 +55,20 @@ struct Blocking {
 async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
     let mut found = Vec::new();
-    let rows = session
-        .query(&format!(
-            "SELECT ID, USER, INFO, STATE FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND COMMAND IN \
-             ('Query', 'Execute') AND {}",
-            changes_or(&["lock", "flush", "backup"])
-        ))
-        .await?;
+    let running = format!(
+        "SELECT ID, USER, INFO, STATE FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND COMMAND IN ('Query', \
+         'Execute') AND {}",
+        changes_or(&["lock", "flush", "backup"])
+    );
+    session.send_ahead(&[&running, LOCKS, LONG_TRANSACTIONS, &signs_query()]).await?;
+    let rows = session.query(&running).await?;
     for row in rows.iter() {
         let info: String = row.get::<String>("INFO")?.chars().take(80).collect();
         let thread = row.get("ID")?;
         let text = format!("{node}: `{info}` of {} (thread {thread})", row.get::<String>("USER")?);
         found.push(Blocker { text, thread: Some(thread), suspected: false });
     }
-    let locks = session
-        .query(
-            "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
-             information_schema.METADATA_LOCK_INFO l LEFT JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID WHERE \
-             l.THREAD_ID <> CONNECTION_ID()",
-        )
-        .await;
-    let rows = match locks {
+    let rows = match session.query(LOCKS).await {
         Ok(rows) => rows,
         // Unknown table: the plugin is not loaded.
         Err(error) if matches!(error.code(), Some(server_error::UNKNOWN_TABLE | server_error::NO_SUCH_TABLE)) => {
@@ -99,13 +98,7 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
 /// The same where the server does not show who holds what.
 async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
-    let rows = session
-        .query(
-            "SELECT trx_mysql_thread_id, p.USER, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds FROM \
-             information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE \
-             trx_started < NOW() - INTERVAL 1 SECOND AND p.USER <> 'system user'",
-        )
-        .await?;
+    let rows = session.query(LONG_TRANSACTIONS).await?;
     for row in rows.iter() {
         let thread = row.get(0)?;
         let (user, seconds): (String, i64) = (row.get("USER")?, row.get("seconds")?);
@@ -124,11 +117,7 @@ async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Block
 
 /// Looks at all nodes at once.
 async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, ClusterError> {
-    for node in 0..nodes.len() {
-        nodes.observer(node).await?;
-    }
-    let observers = nodes.observers.iter_mut().flatten();
-    join_all(observers.map(|observer| find_blockers(observer, objects))).await.into_iter().collect()
+    nodes.on_all(async |_, observer| find_blockers(observer, objects).await).await.into_iter().collect()
 }
 
 /// Waits until nothing on any node could hold the statement up.

@@ -13,7 +13,7 @@ use crate::engine::scratch::session::on_trial;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Pass, Plan, PlannedStatement};
 use crate::sql::Dialect;
-use crate::verify::{Definition, Scope};
+use crate::verify::{Definition, SchemaSnapshot, Scope};
 
 /// The tables of a pass that statements before it have changed: the last of these, and the definition that it leaves.
 fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
@@ -51,9 +51,12 @@ pub(crate) async fn check_definitions(
     }
     let scope = Scope::of_tables(foreseen.keys().cloned().collect());
     for node in one_of_each(looks) {
-        let seen = match cx.observer(node).await {
-            Ok(observer) => snapshot(observer, &scope).await,
-            Err(error) => Err(error),
+        let surveyed = looks[node].as_ref().ok().map(|look| &look.definitions);
+        let has_all =
+            |seen: &&SchemaSnapshot| foreseen.keys().all(|name| seen.table(&name.database, &name.table).is_some());
+        let seen = match surveyed.filter(has_all) {
+            Some(seen) => Ok(seen.clone()),
+            None => async { snapshot(cx.observer(node).await?, &scope).await }.await,
         };
         let seen = match seen {
             Ok(seen) => seen,

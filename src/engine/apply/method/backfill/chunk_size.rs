@@ -6,6 +6,9 @@ use std::time::Duration;
 /// ten seconds nearly five times as long as on an idle cluster, parts of 5 ms two and a half times. They change nearly as many rows a
 /// second.
 const PART: Duration = Duration::from_millis(5);
+/// The same where the node is far away. A part's eight round trips would take a hundred times as long as its work, so it may work for
+/// a third of one, up to this.
+const FAR_PART: Duration = Duration::from_millis(20);
 /// After a part the clients have twice the time that it took, but no more than this.
 const REST: Duration = Duration::from_millis(60);
 /// One part may be slow by chance: the size changes with the median of so many.
@@ -32,6 +35,8 @@ pub(crate) fn rest(time: Duration) -> Duration {
 #[derive(Debug)]
 pub(crate) struct ChunkSize {
     size: u64,
+    /// How long the server may work on a part.
+    part: Duration,
     least: u64,
     /// The most rows that the server takes in one write set, as far as that is known.
     most: u64,
@@ -44,7 +49,13 @@ pub(crate) struct ChunkSize {
 
 impl ChunkSize {
     pub(crate) const fn new() -> Self {
-        Self { size: FIRST, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
+        Self { size: FIRST, part: PART, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
+    }
+
+    /// For a node that is so far away.
+    pub(crate) fn at_distance(round_trip: Duration) -> Self {
+        let part = (round_trip / 3).clamp(PART, FAR_PART);
+        Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
     /// Rows of the next part.
@@ -54,6 +65,12 @@ impl ChunkSize {
 
     /// A part took so long. How long to rest after it.
     pub(crate) fn took(&mut self, time: Duration) -> Duration {
+        // Far away, five parts take seconds: one that was much too small is enough to know.
+        if self.part > PART && time * 2 < self.part {
+            self.size = (self.size * 2).min(MOST);
+            self.times.clear();
+            return rest(time);
+        }
         self.times.push(time);
         if self.times.len() == SAMPLE {
             self.times.sort_unstable();
@@ -71,14 +88,14 @@ impl ChunkSize {
         }
         // Where one of them was fast, the others had to wait for something else.
         if let Some((size, time)) = self.larger.take()
-            && fastest > PART
+            && fastest > self.part
             && median * 4 > time * 3
         {
             (self.least, self.since) = (LEAST_OF_SLOW, 0);
             self.size = size.max(self.least);
             return;
         }
-        if median > PART {
+        if median > self.part {
             self.larger = Some((self.size, median));
             self.size /= 2;
         } else {
@@ -90,7 +107,7 @@ impl ChunkSize {
 
     /// A part lost against clients, or waited for them: fewer rows meet fewer of them. For a while that may be a single row.
     pub(crate) fn lost(&mut self) {
-        *self = Self { size: (self.size / 2).max(1), most: self.most, ..Self::new() };
+        *self = Self { size: (self.size / 2).max(1), part: self.part, most: self.most, ..Self::new() };
     }
 
     /// The server has refused a part for its size. No later one is as large.

@@ -102,7 +102,7 @@ pub(super) async fn run(
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
-    let (mut pace, mut attempt) = (ChunkSize::new(), 0);
+    let (mut pace, mut attempt) = (ChunkSize::at_distance(open.session.round_trip()), 0);
     while !done {
         let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
@@ -135,7 +135,8 @@ pub(super) async fn run(
             let seconds = started.elapsed().as_secs_f64();
             cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds });
         }
-        sleep(rest).await;
+        // The next part begins two round trips from now.
+        sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
         wait_for_room(&mut cx.nodes, &mut looked).await;
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;
@@ -191,7 +192,8 @@ impl Divided<'_> {
         }
         open.row_count = self.row_count;
         let outcome = open.execute(&parts.statement(&statement.execute, from, end), looks_back(statement)).await?;
-        let (work, mut count) = (began.elapsed(), before);
+        let on_the_way = open.session.round_trip() * (1 + u32::from(self.locking.is_some()));
+        let (work, mut count) = (began.elapsed().saturating_sub(on_the_way), before);
         count.add(&outcome);
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::cluster::Session;
 use crate::engine::apply::nodes::Nodes;
 
 /// How many write sets may wait on another node before the next part waits too.
@@ -18,26 +19,30 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// Waits while another node has write sets to apply, and, as often as [`LOOK`] says, while a node has hardly any room in its redo log.
 pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
+    let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > LOOK);
     let waits = |queue: &[u64]| queue.first().is_some_and(|queue| *queue > QUEUE);
-    for node in 1..nodes.len() {
-        wait_while(nodes, node, "wsrep_local_recv_queue", waits, LONGEST_WAIT).await;
-    }
-    if looked.elapsed() > LOOK {
-        // Its age, and the most that it may have.
-        let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
-        for node in 0..nodes.len() {
-            // Under load a server keeps it nearly full: it is given time, and not waited for to the end.
-            wait_while(nodes, node, "Innodb_checkpoint%", is_full, LOOK / 2).await;
+    // Its age, and the most that it may have.
+    let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
+    let wait = async |node: usize, observer: &mut Session| {
+        if node != writer {
+            wait_while(observer, "wsrep_local_recv_queue", waits, LONGEST_WAIT).await;
         }
+        if looks_at_log {
+            // Under load a server keeps it nearly full: it is given time, and not waited for to the end.
+            wait_while(observer, "Innodb_checkpoint%", is_full, LOOK / 2).await;
+        }
+        Ok(())
+    };
+    nodes.on_all(wait).await;
+    if looks_at_log {
         *looked = Instant::now();
     }
 }
 
 /// Waits while the values of a node's counters are so, up to a limit. What it does not say is no reason to wait.
-async fn wait_while(nodes: &mut Nodes, node: usize, counters: &str, is_so: impl Fn(&[u64]) -> bool, limit: Duration) {
+async fn wait_while(observer: &mut Session, counters: &str, is_so: impl Fn(&[u64]) -> bool, limit: Duration) {
     let began = Instant::now();
     while began.elapsed() < limit {
-        let Ok(observer) = nodes.observer(node).await else { return };
         // With WHERE instead of LIKE the server would count everything that it knows.
         let Ok(status) = observer.query(&format!("SHOW GLOBAL STATUS LIKE '{counters}'")).await else { return };
         let values: Vec<u64> = status.iter().filter_map(|row| row.get(1).ok()).collect();

@@ -29,7 +29,8 @@ pub(super) async fn run(
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let (mut upto, mut pace, row_count) = (None::<Vec<String>>, ChunkSize::new(), open.row_count);
+    let (mut upto, mut pace, row_count) =
+        (None::<Vec<String>>, ChunkSize::at_distance(open.session.round_trip()), open.row_count);
     while upto.as_ref() != Some(&last) {
         cx.run
             .reporter
@@ -39,7 +40,7 @@ pub(super) async fn run(
         let began = std::time::Instant::now();
         let tried =
             open.execute(&parts.statement(&statement.execute, upto.as_deref(), &end), looks_back(statement)).await;
-        pace.took(began.elapsed());
+        pace.took(began.elapsed().saturating_sub(open.session.round_trip()));
         open.row_count = row_count;
         // It reports it when a client's write has ended the transaction first.
         server_only(open.session.query("ROLLBACK").await)?;

@@ -1,0 +1,39 @@
+//! What the distance to the nodes adds to a run. It stalls nobody.
+
+use std::time::Duration;
+
+use crate::plan::{Method, Plan, RowWork};
+
+/// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
+/// statement in TOI, for a node's turn in a roll, for a transaction of row changes, and for a chunk.
+const RUN: f64 = 10.0;
+const TOI: f64 = 8.0;
+const TURN: f64 = 60.0;
+const TRANSACTION: f64 = 20.0;
+const CHUNK: f64 = 8.0;
+/// Rows of a chunk, where the nodes are so far away that its round trips count.
+const CHUNK_ROWS: f64 = 2_500.0;
+/// What a round trip costs at least: the server's work on the queries of a survey, or on a commit.
+const LEAST: Duration = Duration::from_millis(2);
+
+/// Adds the time that the run waits for answers to each statement's total.
+pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
+    let turns = TURN * plan.nodes.len() as f64;
+    let mut once = RUN;
+    for pass in &plan.passes {
+        let first = plan.statements.iter_mut().find(|statement| pass.statements.first() == Some(&statement.index));
+        let Some(statement) = first else { continue };
+        let chunks = CHUNK * statement.estimate.rows.unwrap_or(0) as f64 / CHUNK_ROWS;
+        let is_whole = |rows: &RowWork| rows.parts.is_none() || statement.estimate.rows <= rows.whole_up_to;
+        let (fixed, chunks) = match pass.method {
+            Method::Toi => (TOI, 0.0),
+            Method::Rsu => (turns, 0.0),
+            Method::Rows if statement.rows.as_ref().is_none_or(is_whole) => (TRANSACTION, 0.0),
+            Method::Rows | Method::ShadowColumn | Method::PtOsc | Method::Refuse => (TRANSACTION, chunks),
+        };
+        // The pace of a backfill was measured with the nodes nearby, so it has their share already.
+        let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()
+            + chunks * round_trip.saturating_sub(LEAST).as_secs_f64();
+        statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + waited);
+    }
+}
