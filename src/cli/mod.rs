@@ -25,8 +25,8 @@ use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
 use commands::{
-    abort, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, plan, purge, report,
-    restore, resume, rules, sandbox, status, upgrade, uses, verify,
+    abort, answer, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, plan, purge,
+    report, restore, resume, rules, sandbox, status, upgrade, uses, verify,
 };
 use terminal::output;
 
@@ -83,6 +83,7 @@ enum Command {
     Report(report::Args),
     Lock(lock::Args),
     Migrate(migrate::Args),
+    Answer(answer::Args),
     Upgrade(upgrade::Args),
     Balancer(balancer::Args),
     Sandbox(sandbox::Args),
@@ -148,6 +149,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Report(args) => report::run(args, global),
         Command::Lock(args) => lock::run(args, global),
         Command::Migrate(args) => migrate::run(args, global),
+        Command::Answer(args) => answer::run(args, global),
         Command::Upgrade(args) => upgrade::run(args, global),
         Command::Balancer(args) => balancer::run(args, global),
         Command::Sandbox(args) => sandbox::run(args, global),

@@ -4,7 +4,7 @@ use std::io;
 
 use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, Step, number};
 use crate::server_error;
-use crate::wire::{Agreed, HEAD, Wire, packets, read_head};
+use crate::wire::{Agreed, HEAD, LONGEST, Wire, packets, read_head};
 
 /// How many bytes of a packet are looked at.
 pub(super) const LOOK: usize = 64;
@@ -13,6 +13,13 @@ const QUERY: u8 = 0x03;
 const PING: u8 = 0x0E;
 const PREPARE: u8 = 0x16;
 const CLOSE: u8 = 0x19;
+
+/// The rows of a query, as text.
+pub(crate) type Texts = Vec<Vec<Option<String>>>;
+
+fn query(sql: &str) -> Vec<u8> {
+    [&[QUERY], sql.as_bytes()].concat()
+}
 
 /// A client's session with its node.
 pub struct BackendConnection {
@@ -24,6 +31,8 @@ pub struct BackendConnection {
     busy: bool,
     /// What `ROW_COUNT()` would be, had the last statement run in this session.
     pub(super) row_count: Option<u64>,
+    /// The last command ended with an error.
+    pub(super) has_failed: bool,
 }
 
 /// An answer that was read to its end.
@@ -61,7 +70,7 @@ impl ServerError {
 
 impl BackendConnection {
     pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
-        Self { wire, agreed, status: 0, thread, busy: false, row_count: None }
+        Self { wire, agreed, status: 0, thread, busy: false, row_count: None, has_failed: false }
     }
 
     /// The node's number for the session.
@@ -82,7 +91,7 @@ impl BackendConnection {
     /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
     pub(crate) fn changed(&mut self, changed: u64, matched: u64, id: u64) -> Reply {
         let rows = if self.agreed.counts_found { matched } else { changed };
-        self.row_count = Some(rows);
+        (self.row_count, self.has_failed) = (Some(rows), false);
         Reply::changed(rows, id)
     }
 
@@ -91,56 +100,86 @@ impl BackendConnection {
     /// # Errors
     /// When the connection breaks, or broke before.
     pub async fn ask(&mut self, sql: &str) -> io::Result<Reply> {
-        self.command(&[&[QUERY], sql.as_bytes()].concat(), Kind::Results).await
+        self.command(&query(sql), Kind::Results).await
     }
 
-    /// Has the server read a statement without running it. Its error, where it cannot.
+    /// Has the server read a statement without running it, and answer queries, all in one round trip. Returns the rows of each
+    /// query, or the error where it cannot read the statement.
     ///
     /// # Errors
     /// When the connection breaks.
-    pub async fn read(&mut self, sql: &str) -> io::Result<Option<Reply>> {
+    pub async fn read(&mut self, sql: &str, queries: &[&str]) -> io::Result<Result<Vec<Texts>, Reply>> {
         /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: it was read, and is not kept.
         const NOT_KEPT: [u16; 2] = [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
-        let reply = self.command(&[&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared).await?;
-        if let Some(error) = &reply.error {
-            let is_read = NOT_KEPT.contains(&error.code);
-            return Ok((!is_read).then_some(reply));
+        let mut commands: Vec<(Vec<u8>, Kind)> = queries.iter().map(|sql| (query(sql), Kind::Results)).collect();
+        commands.push(([&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared));
+        let mut replies = self.commands(&commands).await?;
+        let prepared = replies.pop().unwrap_or_default();
+        match &prepared.error {
+            Some(error) if !NOT_KEPT.contains(&error.code) => return Ok(Err(prepared)),
+            Some(_) => {}
+            None => {
+                let number = prepared.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default();
+                self.command(&[&[CLOSE], number].concat(), Kind::Silent).await?;
+            }
         }
-        let number = reply.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default();
-        self.command(&[&[CLOSE], number].concat(), Kind::Silent).await?;
-        Ok(None)
+        Ok(Ok(replies.iter().map(|reply| reply.rows(self.agreed.short)).collect()))
     }
 
     /// Sends one command and reads the answer to its end.
     pub(super) async fn command(&mut self, command: &[u8], kind: Kind) -> io::Result<Reply> {
+        let reply = self.commands(&[(command, kind)]).await?.pop().unwrap_or_default();
+        if reply.error.is_some() && self.is_in_transaction() {
+            self.read_status().await?;
+        }
+        Ok(reply)
+    }
+
+    /// Sends commands at once, and reads their answers. None of them may ask for a file, but the last one.
+    async fn commands(&mut self, commands: &[(impl AsRef<[u8]>, Kind)]) -> io::Result<Vec<Reply>> {
         if std::mem::replace(&mut self.busy, true) {
             return Err(io::Error::other("an earlier statement of the session was left half-way"));
         }
-        self.wire.send(&packets(0, command)).await?;
+        let all: Vec<u8> = commands.iter().flat_map(|(command, _)| packets(0, command.as_ref())).collect();
+        self.wire.send(&all).await?;
+        let mut replies = Vec::new();
+        for (_, kind) in commands {
+            replies.push(self.answer(*kind).await?);
+        }
+        self.busy = false;
+        Ok(replies)
+    }
+
+    async fn answer(&mut self, kind: Kind) -> io::Result<Reply> {
         let mut reply = Reply::default();
-        let Some(mut answer) = Response::new(kind, Form { short: self.agreed.short }) else {
-            self.busy = false;
-            return Ok(reply);
-        };
+        let Some(mut answer) = Response::new(kind, Form { short: self.agreed.short }) else { return Ok(reply) };
         loop {
             let message = self.wire.message().await?;
             let payload = &message.payload;
             let at = reply.bytes.len() + HEAD;
-            let step = answer.packet(&payload[..payload.len().min(LOOK)], payload.len());
+            // The length of a full packet would say that the message goes on, and this one is whole.
+            let length = payload.len() + usize::from(payload.len() == LONGEST);
+            let step = answer.packet(&payload[..payload.len().min(LOOK)], length);
             reply.bytes.extend_from_slice(&message.packets());
             match step {
                 Step::More => {}
                 // There is no local file to send.
                 Step::File => self.wire.send(&packets(message.number.wrapping_add(1), &[])).await?,
                 Step::End => {
-                    self.status = answer.status.unwrap_or(self.status);
+                    (self.status, self.has_failed) = (answer.status.unwrap_or(self.status), answer.failed);
                     reply.status_at = answer.status_at.map(|place| at + place);
                     reply.error = answer.failed.then(|| ServerError::read(payload));
-                    self.busy = false;
                     return Ok(reply);
                 }
             }
         }
+    }
+
+    /// After an error, which does not say whether it has ended the transaction. A ping says it, and leaves the warnings.
+    pub(super) async fn read_status(&mut self) -> io::Result<()> {
+        self.commands(&[([PING], Kind::One)]).await?;
+        self.has_failed = true;
+        Ok(())
     }
 
     /// Shows the node that the session lives.
@@ -152,9 +191,8 @@ impl BackendConnection {
     ///
     /// # Errors
     /// When the connection breaks.
-    pub async fn values(&mut self, sql: &str) -> io::Result<Vec<Vec<Option<String>>>> {
-        let reply = self.ask(sql).await?;
-        Ok(if reply.error.is_some() { Vec::new() } else { reply.rows(self.agreed.short) })
+    pub async fn values(&mut self, sql: &str) -> io::Result<Texts> {
+        Ok(self.ask(sql).await?.rows(self.agreed.short))
     }
 }
 
@@ -213,8 +251,18 @@ impl Reply {
         Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEAD + at), error }
     }
 
-    /// The rows of its first result.
-    fn rows(&self, short: bool) -> Vec<Vec<Option<String>>> {
+    /// The row count and the insert id of an OK.
+    pub(super) fn counts(&self) -> (u64, u64) {
+        let rest = self.bytes.get(HEAD + 1..).unwrap_or_default();
+        let (rows, length) = number(rest).unwrap_or_default();
+        (rows, rest.get(length..).and_then(number).map_or(0, |(id, _)| id))
+    }
+
+    /// The rows of its first result; none after an error.
+    fn rows(&self, short: bool) -> Texts {
+        if self.error.is_some() {
+            return Vec::new();
+        }
         let mut rest = &self.bytes[..];
         let mut payloads = Vec::new();
         while let Some((length, _)) = read_head(rest) {

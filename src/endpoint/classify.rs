@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::ddl::ast::{Body, Class, Kind, ObjectName};
 use crate::dml::{self, Name, Verb};
 use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
+use crate::wire::Message;
 
 /// What a statement asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +22,13 @@ pub(super) enum Intent {
     Call,
     /// It takes back what the transaction has written.
     Rollback,
+    /// It takes back a part of that, or may.
+    PartialRollback,
+    Commit,
+    /// It sets the default database.
+    Use,
+    /// It makes or drops a temporary table.
+    Temporary,
     /// It sets a savepoint.
     Savepoint,
     /// It locks tables, until it gives them back or begins a transaction.
@@ -49,7 +57,7 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
         _ => false,
     };
     match tree.kind {
-        _ if temporary => Intent::Other,
+        _ if temporary => Intent::Temporary,
         // The client's own account: the endpoint's is another one.
         _ if tree.body == Body::OwnAccount => Intent::Other,
         Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => Intent::Change(Vec::new()),
@@ -67,6 +75,7 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
         }
         kind if kind.class() == Class::Ddl => Intent::Change(Vec::new()),
         Kind::Set => Intent::Set,
+        Kind::Use => Intent::Use,
         // After SET STATEMENT .. FOR, where there is one.
         Kind::Prepare | Kind::Execute => prepared(text.get(tree.span.start as usize..).unwrap_or(text), dialect),
         Kind::LockTables => Intent::Lock,
@@ -77,6 +86,8 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
             match () {
                 // ROLLBACK TO a savepoint keeps what was written before it.
                 () if is("ROLLBACK") && !tokens.iter().any(|token| token.is_word(text, "TO")) => Intent::Rollback,
+                () if is("ROLLBACK") || is("XA") => Intent::PartialRollback,
+                () if is("COMMIT") => Intent::Commit,
                 () if is("START") || is("BEGIN") => Intent::Unlock,
                 () if is("SAVEPOINT") => Intent::Savepoint,
                 () => Intent::Other,
@@ -129,14 +140,17 @@ pub(super) struct Prepared {
     /// By the name that PREPARE gave them.
     by_name: BTreeMap<String, PreparedText>,
     last: Option<u32>,
+    /// The types of the parameters, by the node's number. Their count is half the length.
+    types: BTreeMap<u32, Vec<u8>>,
 }
 
 /// Stands for the statement that was prepared last.
 const LAST: u32 = u32::MAX;
 
 impl Prepared {
-    pub(super) fn keep(&mut self, number: u32, text: PreparedText) {
+    pub(super) fn keep(&mut self, number: u32, parameters: usize, text: PreparedText) {
         self.last = Some(number);
+        self.types.insert(number, vec![0; 2 * parameters]);
         self.by_number.insert(number, text);
     }
 
@@ -163,7 +177,25 @@ impl Prepared {
     pub(super) fn close(&mut self, command: &[u8]) {
         if let Some(number) = number(command) {
             self.by_number.remove(&number);
+            self.types.remove(&number);
         }
+    }
+
+    /// An EXECUTE with the types of its parameters. A client sends them with the first one only, which the node may not have got.
+    pub(super) fn with_types(&mut self, message: &Message) -> Message {
+        const EXECUTE: u8 = 0x17;
+        let mut payload = message.payload.clone();
+        let number = number(&payload).filter(|_| payload[0] == EXECUTE);
+        let number = number.and_then(|number| if number == LAST { self.last } else { Some(number) });
+        if let Some(types) = number.and_then(|number| self.types.get_mut(&number)).filter(|types| !types.is_empty()) {
+            // After the number: a flag, a count, and a bit for each NULL.
+            let flag = 10 + (types.len() / 2).div_ceil(8);
+            match payload.get(flag) {
+                Some(0) => drop(payload.splice(flag..=flag, [1].into_iter().chain(types.iter().copied()))),
+                _ => payload.get(flag + 1..flag + 1 + types.len()).into_iter().for_each(|sent| *types = sent.to_vec()),
+            }
+        }
+        Message { payload, number: message.number }
     }
 }
 
@@ -229,11 +261,11 @@ mod tests {
             ("UPDATE t SET a = @@identity", Intent::Rows),
             ("ROLLBACK", Intent::Rollback),
             ("rollback work", Intent::Rollback),
-            ("ROLLBACK TO SAVEPOINT s", Intent::Other),
+            ("ROLLBACK TO SAVEPOINT s", Intent::PartialRollback),
             ("SAVEPOINT s", Intent::Savepoint),
             ("LOCK TABLES t WRITE", Intent::Lock),
             ("start transaction", Intent::Unlock),
-            ("COMMIT", Intent::Other),
+            ("COMMIT", Intent::Commit),
         ] {
             assert_eq!(classify(text, dialect), expected, "{text}");
         }
@@ -243,7 +275,7 @@ mod tests {
     fn the_last_statement_may_go_without_its_number() {
         let mut prepared = Prepared::default();
         let text = PreparedText { text: "DROP TABLE t".to_owned(), database: Some("d".to_owned()) };
-        prepared.keep(7, text.clone());
+        prepared.keep(7, 0, text.clone());
         for command in [&[0x17, 7, 0, 0, 0][..], &[0x17, 0xFF, 0xFF, 0xFF, 0xFF]] {
             assert_eq!(prepared.numbered(command).as_ref(), Some(&text));
         }

@@ -7,33 +7,67 @@
 mod backend;
 mod classify;
 mod client;
+mod dry_run;
+pub(crate) mod replay;
 mod response;
 mod retry;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use sha2::{Digest, Sha256};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use backend::{BackendConnection, Reply};
+pub(crate) use backend::{BackendConnection, Reply, Texts};
+pub(crate) use dry_run::Throwaway;
+use replay::Replay;
+pub(crate) use replay::Write;
 
 use crate::config::{Node, Tls};
-use crate::sql::{Dialect, TableName};
+use crate::sql::{Dialect, TableName, tokens, without_secrets};
 use crate::wire::{Encryption, Wire};
 
 /// What clients ask of whoever runs the endpoint.
 pub enum Request {
     /// A schema change, or a change of many rows.
     Change(Change),
-    /// Rows that a client has written are there to stay.
-    Recorded,
+    /// A client has committed these row changes.
+    Wrote(Vec<Write>, Waiting),
     /// A client is about to lock tables, or has given its locks back.
-    Lock(Lock),
+    Lock(Lock, Waiting),
+    /// In a dry run: a client has logged in whose account sees these databases.
+    Copy(Vec<String>, Waiting),
+}
+
+/// The client goes on when this is dropped.
+pub struct Waiting {
+    _client: oneshot::Sender<()>,
+}
+
+/// Identifies a statement and its values, whatever its comments and spacing. Secrets are no part of it.
+pub(crate) fn digest(sql: &str, dialect: Dialect, values: &[u8]) -> String {
+    let (sql, mut hash) = (without_secrets(sql), Sha256::new());
+    for token in tokens(&sql, dialect) {
+        hash.update(token.text(&sql));
+        hash.update([0]);
+    }
+    hash.chain_update(values).finalize().iter().take(12).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// What the clients have done, as far as the endpoint sees it.
+#[derive(Clone, Debug, Default)]
+pub struct Seen {
+    /// A client has logged in.
+    pub any_client: bool,
+    /// Their default databases.
+    pub databases: BTreeSet<String>,
+    /// One has run a procedure or a block, whose statements are not seen.
+    pub any_call: bool,
 }
 
 /// What a client's session holds from now on.
@@ -42,16 +76,14 @@ pub struct Lock {
     pub thread: u32,
     /// The tables; none after UNLOCK TABLES.
     pub tables: Vec<TableName>,
-    /// The client goes on when this is dropped.
-    _waiting: oneshot::Sender<()>,
 }
 
 /// A change that a client waits for.
 pub struct Change {
     /// It changes rows, and could do so in parts.
     pub of_rows: bool,
-    /// The open transaction has written rows, which are there to stay once it is committed.
-    pub wrote: bool,
+    /// The row changes of the open transaction, which the change commits.
+    pub writes: Vec<Write>,
     /// The statement.
     pub sql: String,
     /// How the session reads it.
@@ -62,9 +94,9 @@ pub struct Change {
 }
 
 impl Change {
-    /// Answers the client. Whether it is still there.
-    pub fn answer(self, reply: Reply) -> bool {
-        self.reply.send(reply).is_ok()
+    /// Answers the client, if it is still there.
+    pub fn answer(self, reply: Reply) {
+        let _ = self.reply.send(reply);
     }
 }
 
@@ -77,6 +109,13 @@ struct EndpointState {
     doors: watch::Receiver<Doors>,
     sessions: Sessions,
     unreplicated: Unreplicated,
+    replay: Arc<Mutex<Replay>>,
+    seen: Arc<Mutex<Seen>>,
+    throwaway: Option<Throwaway>,
+}
+
+fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Names of tables, in lower case, that Galera may not replicate. Only a write to one of these is looked at.
@@ -98,6 +137,21 @@ enum Doors {
 const TO_FINISH: Duration = Duration::from_secs(5);
 
 impl EndpointState {
+    fn replay(&self) -> MutexGuard<'_, Replay> {
+        locked(&self.replay)
+    }
+
+    /// A client works with this default database, or with none.
+    fn note_login(&self, database: &str) {
+        let mut seen = locked(&self.seen);
+        seen.any_client = true;
+        seen.databases.extend((!database.is_empty()).then(|| database.to_owned()));
+    }
+
+    fn note_call(&self) {
+        locked(&self.seen).any_call = true;
+    }
+
     /// Waits while nothing new may begin.
     async fn is_open(&self, in_transaction: bool) {
         let lets_in = |doors: &Doors| *doors == Doors::Open || *doors == Doors::Closing && in_transaction;
@@ -121,13 +175,13 @@ struct Registration {
 impl Registration {
     /// Notes whether the session has a transaction open.
     fn note(&self, in_transaction: bool) {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner).insert(self.thread, in_transaction);
+        locked(&self.sessions).insert(self.thread, in_transaction);
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.thread);
+        locked(&self.sessions).remove(&self.thread);
     }
 }
 
@@ -137,34 +191,40 @@ pub struct Endpoint {
     pub address: SocketAddr,
     /// What the clients ask.
     pub requests: mpsc::UnboundedReceiver<Request>,
-    node: Node,
     doors: watch::Sender<Doors>,
-    unreplicated: Unreplicated,
-    sessions: Sessions,
+    shared: EndpointState,
 }
 
 impl Endpoint {
-    /// Listens, and serves each client with a session of its own with the node. It ends with the runtime.
+    /// Listens, and serves each client with a session of its own with the node, or in a dry run with the `throwaway` server. It
+    /// ends with the runtime.
     ///
     /// # Errors
     /// When the address cannot be had, or a certificate of the settings cannot be read.
-    pub async fn open(address: impl ToSocketAddrs, node: Node, tls: &Tls) -> io::Result<Self> {
+    pub async fn open(
+        address: impl ToSocketAddrs,
+        node: Node,
+        tls: &Tls,
+        throwaway: Option<Throwaway>,
+    ) -> io::Result<Self> {
         // A server that asks for the password itself over an encrypted way gets none from a client that sees no encryption.
         let mut encryption = Encryption::new(tls, &node.address)?;
         encryption.proven = false;
         let listener = TcpListener::bind(address).await?;
         let (sender, requests) = mpsc::unbounded_channel();
         let (doors, seen) = watch::channel(Doors::Open);
-        let (sessions, unreplicated) = (Sessions::default(), Unreplicated::default());
         let shared = EndpointState {
-            node: node.clone(),
+            node,
             encryption,
             requests: sender,
             doors: seen,
-            sessions: Arc::clone(&sessions),
-            unreplicated: Arc::clone(&unreplicated),
+            sessions: Arc::default(),
+            unreplicated: Arc::default(),
+            replay: Arc::default(),
+            seen: Arc::default(),
+            throwaway,
         };
-        let address = listener.local_addr()?;
+        let endpoint = Self { address: listener.local_addr()?, requests, doors, shared: shared.clone() };
         tokio::spawn(async move {
             loop {
                 let stream = match listener.accept().await {
@@ -184,22 +244,32 @@ impl Endpoint {
                 });
             }
         });
-        Ok(Self { address, requests, node, doors, unreplicated, sessions })
+        Ok(endpoint)
+    }
+
+    /// What earlier commands have completed, and how far the clients have come in it.
+    pub(crate) fn replay(&self) -> MutexGuard<'_, Replay> {
+        self.shared.replay()
+    }
+
+    /// What the clients have done so far.
+    pub fn seen(&self) -> Seen {
+        locked(&self.shared.seen).clone()
     }
 
     /// Adds names of tables whose rows would stay on one node.
     pub(crate) fn beware_of(&self, names: Vec<String>) {
-        self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
+        locked(&self.shared.unreplicated).extend(names);
     }
 
     /// The node that the sessions are with.
     pub fn node(&self) -> &Node {
-        &self.node
+        &self.shared.node
     }
 
     /// The node's numbers of the sessions.
     pub fn sessions(&self) -> Vec<u64> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner).keys().copied().map(u64::from).collect()
+        locked(&self.shared.sessions).keys().copied().map(u64::from).collect()
     }
 
     /// From now on no session begins anything new. Transactions of others than `asker` have a moment to end first: the change would
@@ -207,7 +277,7 @@ impl Endpoint {
     pub(crate) async fn close_doors(&self, asker: u32) {
         self.doors.send_replace(Doors::Closing);
         let busy = || {
-            let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            let sessions = locked(&self.shared.sessions);
             sessions.iter().any(|(thread, in_transaction)| *in_transaction && *thread != asker)
         };
         let started = Instant::now();

@@ -70,6 +70,8 @@ pub(crate) struct Agreed {
     pub(crate) counts_found: bool,
     /// The client understands how far a statement is.
     pub(crate) hears_progress: bool,
+    /// The beginning of the client's login: its flags, its longest packet and its character set.
+    head: [u8; 32],
 }
 
 /// Reads a greeting, and takes out of it what cannot be relayed. `None` where it is none, but an error.
@@ -118,6 +120,7 @@ fn agreed(payload: &[u8]) -> Result<Agreed, &'static str> {
         counts_found: flags & FOUND_ROWS != 0,
         several: flags & MULTI_STATEMENTS != 0,
         hears_progress: flags & OF_MYSQL == 0 && own & PROGRESS != 0,
+        head: payload.first_chunk().copied().unwrap_or_default(),
     })
 }
 
@@ -160,6 +163,25 @@ pub(crate) async fn log_in(client: &mut Wire, node: &mut Wire, encryption: &Encr
         Ok(false) => Login::Refused,
         Err(refusal) => Login::Stopped(refusal),
     })
+}
+
+/// Logs in without a password, with what a client has agreed on with another server. Returns the number of the session.
+pub(crate) async fn log_in_like(server: &mut Wire, agreed: &Agreed, user: &str) -> io::Result<u32> {
+    const WITH_DATABASE: u32 = 0x08;
+    const ATTRIBUTES: u32 = 0x10_0000;
+    let refused = || io::Error::other("the server has refused the login");
+    let greeting = narrow(&mut server.message().await?.payload).ok_or_else(refused)?;
+    let mut head = agreed.head;
+    clear(&mut head, 0, WITH_DATABASE | ATTRIBUTES, 4);
+    server.send(&packets(1, &[&head, user.as_bytes(), b"\0\0mysql_native_password\0"].concat())).await?;
+    loop {
+        let said = server.message().await?;
+        match said.payload.first() {
+            Some(0x00) => return Ok(greeting.thread),
+            Some(0xFE) => server.send(&packets(said.number.wrapping_add(1), &[])).await?,
+            _ => return Err(refused()),
+        }
+    }
 }
 
 /// Encrypts the way to the node where that is wanted. What the client asks for, and how many packets the node has heard by then

@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::Address;
-pub(crate) use login::{Agreed, Greeting, Login, converse, error, log_in};
+pub(crate) use login::{Agreed, Greeting, Login, converse, error, log_in, log_in_like};
 pub(crate) use password_guard::connect;
 pub(crate) use tls::Encryption;
 

@@ -1,6 +1,7 @@
 //! One file or folder for each command. Each has an `Args` and a `run`.
 
 pub(crate) mod abort;
+pub(crate) mod answer;
 pub(crate) mod apply;
 pub(crate) mod balancer;
 pub(crate) mod completions_and_man;

@@ -1,12 +1,13 @@
 //! Why a client's statement is not run, in the form that a client understands: an error with a number that a server could
 //! have given, and a text whose end says what to do.
 
+use super::question::Question;
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, PlannedStatement, shell_word};
 use crate::run::Ending;
-use crate::sql::{Dialect, may_hold_secret};
+use crate::sql::{Dialect, without_comments, without_secrets};
 use crate::{reason_code, server_error};
 
 /// The longest text that clients keep of an error, with room to spare.
@@ -21,6 +22,7 @@ const NOT_SO: Number = (1845, "0A000");
 const NOT_NOW: Number = (1205, "HY000");
 /// ER_TABLEACCESS_DENIED_ERROR.
 pub(super) const NOT_ALLOWED: Number = (1142, "42000");
+pub(super) const NEEDS_TRUST: Number = (server_error::BINLOG_CREATE_ROUTINE_NEED_SUPER, "HY000");
 const DUPLICATE: Number = (1062, "23000");
 const ORPHAN: Number = (1452, "23000");
 const OTHER: Number = (1105, "HY000");
@@ -47,7 +49,14 @@ impl ClientError {
 
     /// The error for the client. What to do next stands at its end, however long the rest is.
     pub(super) fn reply(&self) -> Reply {
-        let next = self.failure.next.as_ref().map_or_else(String::new, |next| format!(" Next: {next}"));
+        let next = match &self.failure.next {
+            // A command that is cut off is worse than none.
+            Some(next) if next.len() > LONGEST * 3 / 4 => {
+                " The last line of `schema migrate` has the next command.".to_owned()
+            }
+            Some(next) => format!(" Next: {next}"),
+            None => String::new(),
+        };
         let hints = self.failure.hints.iter().map(|hint| format!(" {hint}"));
         let text: String = std::iter::once(self.failure.message.clone()).chain(hints).collect();
         let room = LONGEST.saturating_sub(next.len());
@@ -137,29 +146,27 @@ pub(super) fn as_a_server(statement: &PlannedStatement, number: Number) -> Clien
     ClientError::new(number, Failure::refused(statement.why()))
 }
 
-/// What the plan has against the statement.
-pub(super) fn of_plan(plan: &Plan, sql: &str, database: Option<&str>) -> Result<(), ClientError> {
-    let shown = plan.shown();
-    let Some(refused) = shown.refused().next() else {
-        return Ok(());
-    };
-    let has = |code: &str| refused.reasons.iter().any(|reason| reason.code == code);
+/// What a plan has against a statement that no answer would let run.
+pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> ClientError {
+    let has = |code: &str| shown.refused().flat_map(|refused| &refused.reasons).any(|reason| reason.code == code);
     let number = match () {
         () if has("rows-duplicates") => DUPLICATE,
         () if has("rows-orphans") => ORPHAN,
         () => NOT_SO,
     };
+    let why = shown.refused().next().map(PlannedStatement::why).unwrap_or_default();
+    let failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
+    let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
+    let sql = without_comments(&without_secrets(sql));
+    ClientError::new(number, failure.next(format!("schema plan{database} -e {}", shell_word(&sql))))
+}
+
+/// A statement whose conditions nobody has accepted. `next` starts the tool again with the answer.
+pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
     let failure =
-        Failure::refused(format!("This schema change is refused, and nothing was changed. {}", refused.why()));
-    let next = if refused.open.is_empty() {
-        let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
-        let whole = format!("schema plan{database} -e {}", shell_word(sql));
-        if whole.len() < LONGEST / 2 && !may_hold_secret(sql) { whole } else { format!("schema plan{database} FILE") }
-    } else {
-        let codes: Vec<&str> = plan.accepted.iter().chain(&refused.open).map(String::as_str).collect();
-        format!("schema migrate --accept {} -- COMMAND", codes.join(","))
-    };
-    Err(ClientError::new(number, failure.next(next)))
+        Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
+    let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
+    ClientError::new(NOT_SO, conditions.fold(failure, Failure::hint).next(next))
 }
 
 /// Why a run did not come to its end, with the number of the server's error where there was one.
@@ -177,13 +184,6 @@ pub(super) fn of_run(ending: Ending, of_rows: bool) -> ClientError {
         (error.code, error.state) = of_server;
     }
     error
-}
-
-/// No prompt is possible while a tool runs, so consent is given before it starts.
-pub(super) fn destroys(plan: &Plan) -> ClientError {
-    let losses: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
-    let text = format!("This destroys data, and nothing was changed. {}", losses.join(" "));
-    ClientError::new(NOT_SO, Failure::refused(text).next("schema migrate --yes -- COMMAND"))
 }
 
 #[cfg(test)]

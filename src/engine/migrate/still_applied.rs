@@ -1,50 +1,103 @@
 //! Whether the schema is still as the statements of a command have left it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::choose_node;
-use crate::cluster::{Connector, snapshot};
+use crate::cluster::{Connector, quote_text, snapshot};
 use crate::ddl::ast::{Kind, ObjectName, Operation};
 use crate::engine::runtime::fingerprint::objects;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Plan, PlannedStatement};
 use crate::sql::Dialect;
-use crate::verify::{Definition, SchemaSnapshot};
+use crate::verify::{Definition, Object, SchemaSnapshot, Scope};
 
 /// What is known of a table, view or routine after the statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Expected {
     There,
-    LostMembers,
+    Gone,
     /// With this definition.
     Defined(String),
 }
 
-/// Whether what these statements have made or dropped is as they left it. Where somebody has cleaned up since, they run again.
-pub(super) async fn stands(connector: &Connector, plans: &[Plan]) -> Result<bool, Failure> {
-    let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
-    let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
-    let left = left_by(&statements, dialect);
+/// Objects, and the fingerprints of their definitions. One that is not there has none.
+pub(super) type Left = Vec<(TableName, Option<String>)>;
+
+async fn look(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Failure> {
     let node = choose_node(connector, None).await?;
-    let scope = objects(&statements).scope;
-    let seen = connector.observe(&node, async |session| snapshot(session, &scope).await).await?;
-    Ok(left.iter().all(|(name, left)| is_so(&seen, name, left)))
+    Ok(connector.observe(&node, async |session| snapshot(session, scope).await).await?)
+}
+
+/// The objects that these plans name, as a node shows them now.
+pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<Left, Failure> {
+    let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
+    let changes = statements.iter().filter(|statement| !statement.idle && statement.rows.is_none());
+    let names: BTreeSet<&TableName> =
+        changes.flat_map(|one| one.effect.names.iter().chain(&one.effect.tables)).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+    let seen = look(connector, &objects(&statements).scope).await?;
+    Ok(names
+        .into_iter()
+        .map(|name| (name.clone(), named(&seen, name).next().and_then(Definition::fingerprint)))
+        .collect())
+}
+
+/// Whether what these statements have made or dropped is as they left it. Where somebody has cleaned up since, they run again.
+/// `left` is what a node showed after them. A killed command has not looked, so what its plans foresaw counts.
+pub(super) async fn stands(connector: &Connector, plans: &[Plan], left: Option<&Left>) -> Result<bool, Failure> {
+    let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
+    if let Some(left) = left {
+        return Ok(left_now(connector, &plans.iter().collect::<Vec<_>>())
+            .await?
+            .iter()
+            .all(|now| left.iter().find(|(name, _)| *name == now.0).is_none_or(|then| then == now)));
+    }
+    let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
+    let seen = look(connector, &objects(&statements).scope).await?;
+    Ok(left_by(&statements, dialect).iter().all(|(name, left)| is_so(&seen, name, left)))
+}
+
+/// Those of these tables, in lower case, that were created or rebuilt after a time in UTC. Without a database they are looked for
+/// in all.
+pub(super) async fn made_after(
+    connector: &Connector,
+    database: &str,
+    tables: &BTreeSet<&String>,
+    time: &str,
+) -> Result<BTreeSet<String>, Failure> {
+    if tables.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let home =
+        if database.is_empty() { String::new() } else { format!(" AND table_schema = {}", quote_text(database)) };
+    let sql = format!(
+        "SET STATEMENT time_zone = '+00:00' FOR SELECT LOWER(table_name) FROM information_schema.tables WHERE LOWER(table_name) IN \
+         ({}) AND create_time > {}{home}",
+        tables.iter().map(|table| quote_text(table)).collect::<Vec<_>>().join(", "),
+        quote_text(time)
+    );
+    let node = choose_node(connector, None).await?;
+    Ok(connector
+        .observe(&node, async |session| session.query(&sql).await?.iter().map(|row| row.get(0)).collect())
+        .await?)
+}
+
+fn named<'a>(seen: &'a SchemaSnapshot, name: &'a TableName) -> impl Iterator<Item = &'a Definition> {
+    // A server may keep names in lower case.
+    let same = |one: &str, other: &str| one.eq_ignore_ascii_case(other);
+    let is_it = move |object: &Object| same(&object.database, &name.database) && same(&object.name, &name.table);
+    seen.objects.iter().filter(move |(object, _)| is_it(object)).map(|(_, definition)| definition)
 }
 
 fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
-    // A server may keep names in lower case.
-    let same = |one: &str, other: &str| one.eq_ignore_ascii_case(other);
-    let mut found = seen
-        .objects
-        .iter()
-        .filter(|(object, _)| same(&object.database, &name.database) && same(&object.name, &name.table));
+    let mut found = named(seen, name);
     match left {
         Expected::There => found.next().is_some(),
-        Expected::LostMembers => found.next().is_none(),
-        Expected::Defined(definition) => {
-            found.any(|(_, now)| Definition::fingerprint(now).as_ref() == Some(definition))
-        }
+        Expected::Gone => found.next().is_none(),
+        Expected::Defined(definition) => found.any(|now| Definition::fingerprint(now).as_ref() == Some(definition)),
     }
 }
 
@@ -76,7 +129,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             | K::DropFunction
             | K::DropProcedure
             | K::DropEvent => {
-                left.extend(touched.into_iter().map(|name| (name, Expected::LostMembers)));
+                left.extend(touched.into_iter().map(|name| (name, Expected::Gone)));
             }
             _ => {}
         }

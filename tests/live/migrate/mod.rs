@@ -3,6 +3,9 @@
 
 mod applications;
 mod frameworks;
+mod outside;
+mod questions;
+mod restart;
 
 pub use frameworks::python;
 
@@ -14,12 +17,12 @@ use std::time::Duration;
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 
-use crate::support::{Ran, database, program, schema, shared, trial, until};
+use crate::support::{BINARY, Ran, database, program, schema, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     let mut tests = applications::tests();
-    tests.extend(frameworks::tests());
+    tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
     tests.extend([
         trial("migrate::a_session_keeps_what_it_has", a_session_keeps_what_it_has),
         trial("migrate::refusals_are_errors_that_a_server_could_give", refusals_are_errors_that_a_server_could_give),
@@ -73,6 +76,49 @@ fn ran(mut command: Command) -> Ran {
     command.output().unwrap().into()
 }
 
+/// The mariadb client with a script at whose first error it stops.
+fn script(sandbox: &Sandbox, database: &str, sql: &str) -> Command {
+    let mut command = Command::new("/usr/bin/mariadb");
+    command.arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
+    command.args(["-h{host}", "-P{port}", "-N", database, "-e", sql]);
+    command
+}
+
+/// Runs the command after the last "Next:", as a person would.
+fn follow_next(said: &str) -> Ran {
+    ran(next_command(said))
+}
+
+fn next_command(said: &str) -> Command {
+    let (_, next) = said.rsplit_once("Next: ").unwrap_or_else(|| panic!("there is no next command: {said}"));
+    let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
+    let mut shell = Command::new("/usr/bin/setsid");
+    shell.args(["sh", "-c", next.trim()]).env("PATH", path).env("NO_COLOR", "1").current_dir(std::env::temp_dir());
+    shell
+}
+
+/// The columns of a table in their order, which all nodes must agree on.
+async fn columns(sandbox: &Sandbox, database: &str, table: &str) -> Result<String, Error> {
+    let sql = format!(
+        "select group_concat(column_name, if(column_key = 'PRI', '*', '') order by ordinal_position) from information_schema.columns \
+         where table_schema = '{database}' and table_name = '{table}'"
+    );
+    let mut all = std::collections::BTreeSet::new();
+    for node in sandbox.nodes() {
+        all.insert(node.value(&format!("set statement wsrep_sync_wait = 1 for {sql}")).await?.unwrap_or_default());
+    }
+    assert_eq!(all.len(), 1, "{all:?}");
+    Ok(all.pop_first().unwrap())
+}
+
+/// Reads a command's standard error up to a line with these words, and returns that line. The rest is read and dropped.
+fn line_with(child: &mut Child, words: &str) -> String {
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
+    let line = lines.by_ref().find(|line| line.contains(words)).unwrap_or_else(|| panic!("`{words}` was never said"));
+    std::thread::spawn(move || lines.for_each(drop));
+    line
+}
+
 async fn a_session_keeps_what_it_has() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "keeps").await;
@@ -108,7 +154,7 @@ async fn refusals_are_errors_that_a_server_could_give() -> Result<(), Error> {
         ("drop table nosuch", "ERROR 1051 (42S02)"),
         ("alter table t frobnicate", "ERROR 1064 (42000)"),
         ("alter table t add unique (a)", "ERROR 1062 (23000)"),
-        ("alter table t drop column a", "Next: schema migrate --yes -- COMMAND"),
+        ("alter table t drop column a", " --accept data-loss@"),
         ("drop index nosuch on t", "ERROR 1091 (42000)"),
         ("create database refused", "ERROR 1007 (HY000)"),
         ("drop database nosuch", "ERROR 1008 (HY000)"),

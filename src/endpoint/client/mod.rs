@@ -1,25 +1,29 @@
 //! One client, from its login to its end.
 
+mod pump;
+mod writes;
+
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::backend::{BackendConnection, LOOK, Reply};
+use pump::pump;
+use writes::Writes;
+
+use super::backend::{BackendConnection, Reply};
 use super::classify::{Intent, Prepared, PreparedText, classify};
-use super::response::{Form, Kind, MORE_RESULTS, Response, Step};
-use super::{Change, EndpointState, Lock, Registration, Request};
+use super::response::{Form, Kind, MORE_RESULTS, Response};
+use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
 use crate::dml::{Name, SessionUse, with_row_count};
 use crate::plan::{ONE_TRANSACTION, OWN_SESSION, is_unreplicated, locked_tables};
 use crate::server_error;
 use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
-use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets, read_head};
+use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets};
 
-/// How much a client may send ahead while it waits for an answer.
-const AHEAD: usize = 1 << 20;
 /// How often a client that understands it gets a sign that its statement is still running, and the node that the session lives:
 /// the node would end one that waits for too long.
 const STILL_AT_IT: Duration = Duration::from_secs(5);
@@ -27,6 +31,7 @@ const STILL_AT_IT: Duration = Duration::from_secs(5);
 /// The commands of the protocol that matter here.
 mod command {
     pub(super) const QUIT: u8 = 0x01;
+    pub(super) const INIT_DB: u8 = 0x02;
     pub(super) const QUERY: u8 = 0x03;
     pub(super) const FIELD_LIST: u8 = 0x04;
     pub(super) const PROCESS_INFO: u8 = 0x0A;
@@ -39,8 +44,8 @@ mod command {
     pub(super) const RESET: u8 = 0x1F;
     pub(super) const BULK_EXECUTE: u8 = 0xFA;
     pub(super) const SET_OPTION: u8 = 0x1B;
-    /// INIT_DB, STATISTICS, PROCESS_KILL, DEBUG, PING, STMT_RESET.
-    pub(super) const ONE_PACKET: [u8; 6] = [0x02, 0x09, 0x0C, 0x0D, 0x0E, 0x1A];
+    /// STATISTICS, PROCESS_KILL, DEBUG, PING, STMT_RESET.
+    pub(super) const ONE_PACKET: [u8; 5] = [0x09, 0x0C, 0x0D, 0x0E, 0x1A];
     /// BINLOG_DUMP, TABLE_DUMP, REGISTER_SLAVE, BINLOG_DUMP_GTID.
     pub(super) const REPLICATION: [u8; 4] = [0x12, 0x13, 0x15, 0x1E];
 }
@@ -60,12 +65,19 @@ struct Client {
     prepared: Prepared,
     /// Rows were written since the last transaction ended.
     wrote: bool,
+    writes: Writes,
+    /// The default database, empty without one. `None` after a statement that may have changed it.
+    database: Option<String>,
+    /// A statement has run that may have made one.
+    may_have_temporary_tables: bool,
     /// The SAVEPOINTs of the transaction, in their order.
     savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
     /// The engine was told of them.
     is_fenced: bool,
+    /// A value of the next prepared statement was sent ahead.
+    has_long_data: bool,
     /// The client accepts progress reports for a running statement.
     hears_progress: bool,
 }
@@ -87,13 +99,19 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let Greeting { version, thread, .. } = greeting;
     let mut backend = BackendConnection::new(node, agreed, thread);
     // Nothing that the client cannot have asked itself.
-    let mode = backend.values("SELECT @@sql_mode").await?.into_iter().flatten().flatten().next().unwrap_or_default();
+    let row = backend.values("SELECT @@sql_mode, DATABASE(), @@init_connect").await?.pop().unwrap_or_default();
+    let column = |at: usize| row.get(at).cloned().flatten().unwrap_or_default();
+    let (mode, database) = (column(0), column(1));
+    shared.note_login(&database);
+    if let Some(server) = &shared.throwaway {
+        backend = dry_run::move_to(server, backend, &database, &shared.requests).await?;
+    }
     let Ok(version) = version.parse() else {
         return wire.send(&error(1, server_error::HANDSHAKE_ERROR, "08S01", "The node is not a MariaDB server.")).await;
     };
     let initial = Dialect::new(version).with_sql_mode(&mode);
     let mut client = Client {
-        registration: shared.register(thread),
+        registration: shared.register(backend.thread()),
         wire,
         backend: Arc::new(Mutex::new(backend)),
         shared,
@@ -101,9 +119,13 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         initial,
         prepared: Prepared::default(),
         wrote: false,
+        writes: Writes::default(),
+        database: Some(database),
+        may_have_temporary_tables: !column(2).is_empty(),
         savepoints: Vec::new(),
         locks: None,
         is_fenced: false,
+        has_long_data: false,
         hears_progress: agreed.hears_progress,
     };
     let ended = client.talk().await;
@@ -146,7 +168,10 @@ impl Client {
                     self.prepared.close(&message.payload);
                     self.pass(&message, Kind::Silent).await?;
                 }
-                command::LONG_DATA => self.pass(&message, Kind::Silent).await?,
+                command::LONG_DATA => {
+                    self.has_long_data = true;
+                    self.pass(&message, Kind::Silent).await?;
+                }
                 command::FIELD_LIST => self.pass(&message, Kind::Fields).await?,
                 command::FETCH => self.pass(&message, Kind::Rows).await?,
                 command::PROCESS_INFO => self.pass(&message, Kind::Results).await?,
@@ -178,6 +203,11 @@ impl Client {
                     drop(backend);
                     self.wire.send(&reply.bytes).await?;
                 }
+                command::INIT_DB => {
+                    self.pass(&message, Kind::One).await?;
+                    self.database = None;
+                    self.database().await?;
+                }
                 one if command::ONE_PACKET.contains(&one) => self.pass(&message, Kind::One).await?,
                 one if command::REPLICATION.contains(&one) => {
                     let text = "This endpoint does not send binary logs. Connect the replica to a node.";
@@ -192,12 +222,30 @@ impl Client {
         self.prepared = Prepared::default();
         self.dialect = self.initial;
         self.wrote = false;
+        self.writes.pending.clear();
+        self.database = None;
         self.locks = None;
+    }
+
+    /// The default database; empty without one.
+    async fn database(&mut self) -> io::Result<String> {
+        if self.database.is_none() {
+            let database = self.value("DATABASE()").await?.unwrap_or_default();
+            self.shared.note_login(&database);
+            self.database = Some(database);
+        }
+        Ok(self.database.clone().unwrap_or_default())
     }
 
     /// What a statement that is about to run does to the session, as far as it matters later.
     fn follow(&mut self, text: &str, asked: &Intent) {
+        self.follow_writes(text, asked);
+        if *asked == Intent::Call {
+            self.shared.note_call();
+        }
+        self.may_have_temporary_tables |= matches!(asked, Intent::Call | Intent::Temporary);
         match asked {
+            Intent::Use => self.database = None,
             Intent::Rows | Intent::Call | Intent::Bulk(_) => self.wrote = true,
             Intent::Rollback => self.wrote = false,
             Intent::Savepoint => self.savepoints.push(text.to_owned()),
@@ -243,13 +291,16 @@ impl Client {
                     | Intent::ExecuteText(_)
             )
         };
+        let has_file = parts.iter().any(|(part, _)| asks_for_file(part.text));
+        let is_recorded = !has_file && parts.iter().any(|(_, asked)| self.is_recorded(asked));
+        let passes = !looks_back && !suspect && !is_recorded && parts.iter().all(|(_, asked)| plain(asked));
         // If several statements may not be sent at once, the node reports that itself.
-        if !looks_back && !suspect && parts.iter().all(|(_, asked)| plain(asked)) || (parts.len() > 1 && !several) {
+        if passes || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
             self.pass(message, Kind::Results).await?;
             return self.after().await;
         }
-        if parts.iter().any(|(part, _)| asks_for_file(part.text)) {
+        if has_file {
             return self
                 .wire
                 .send(&error(message.next_number(), server_error::NOT_SUPPORTED_YET, "42000", FILE_BESIDE))
@@ -258,13 +309,20 @@ impl Client {
         let count = parts.len();
         let mut number = message.next_number();
         for (at, (part, asked)) in parts.into_iter().enumerate() {
-            let mut reply = self.run(&part, asked, &mut number).await?;
+            let expected = self.expect(part.text, &asked, if part.is_exact() { &[] } else { part.bytes }).await?;
+            let mut reply = match self.done_before(expected.as_ref()).await? {
+                Some(reply) => reply,
+                None => {
+                    let reply = self.run(&part, asked, &mut number).await?;
+                    self.ran(expected, reply).await?
+                }
+            };
             let goes_on = at + 1 < count && reply.error.is_none();
             if goes_on {
                 reply.add_status(MORE_RESULTS);
             }
-            self.wire.send(&reply.counted_from(&mut number)).await?;
             self.after().await?;
+            self.wire.send(&reply.counted_from(&mut number)).await?;
             if !goes_on {
                 break;
             }
@@ -287,11 +345,11 @@ impl Client {
         let is_alone = self.locks.is_none() && part.is_exact() && self.backend.lock().await.autocommits();
         if is_alone && asked == Intent::Call && replaced.is_none() {
             let reply = self.change(part.text, true, number).await?;
-            self.wrote = true;
+            self.follow(part.text, &asked);
             return Ok(reply);
         }
         if is_alone && self.executes_row_change(&asked).await? {
-            self.wrote = true;
+            self.follow(part.text, &Intent::Rows);
             return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
         }
         if asked == Intent::Lock {
@@ -346,7 +404,7 @@ impl Client {
 
     /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
     fn suspects(&self, text: &str, asked: &Intent) -> Vec<Name> {
-        let names = self.shared.unreplicated.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = super::locked(&self.shared.unreplicated);
         if names.is_empty() || !matches!(asked, Intent::Rows | Intent::Bulk(_)) {
             return Vec::new();
         }
@@ -395,7 +453,7 @@ impl Client {
         let (waiting, done) = oneshot::channel();
         self.is_fenced = !tables.is_empty();
         let thread = self.registration.thread;
-        let _ = self.shared.requests.send(Request::Lock(Lock { thread, tables, _waiting: waiting }));
+        let _ = self.shared.requests.send(Request::Lock(Lock { thread, tables }, Waiting { _client: waiting }));
         let _ = done.await;
     }
 
@@ -446,14 +504,14 @@ impl Client {
         {
             return self.change(part.text, true, number).await;
         }
-        self.wrote = true;
+        self.follow(part.text, &Intent::Rows);
         let begun = self.backend.lock().await.is_in_transaction();
         let reply = self.backend.lock().await.command(command, Kind::Results).await?;
         if !reply.has_lost() {
             return Ok(reply);
         }
         // The server has rolled the whole transaction back.
-        self.wrote = false;
+        self.follow("ROLLBACK", &Intent::Rollback);
         if alone && self.is_for_any_session(part.text, tables).await? {
             let mut instead = self.change(part.text, true, number).await?;
             if begun && instead.error.is_none() {
@@ -512,9 +570,10 @@ impl Client {
         if self.locks.is_some() {
             self.backend.lock().await.ask("UNLOCK TABLES").await?;
         }
+        self.writes.by_engine = true;
         let change = Change {
             of_rows,
-            wrote: self.wrote,
+            writes: if of_rows { Vec::new() } else { self.take_writes() },
             sql: text.to_owned(),
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),
@@ -565,7 +624,9 @@ impl Client {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
             let is_change = matches!(classify(&text, self.dialect), Intent::Change(_) | Intent::Bulk(_));
             let database = if is_change { self.value("DATABASE()").await? } else { None };
-            self.prepared.keep(u32::from_le_bytes(number), PreparedText { text, database });
+            // After the number of the statement, those of its columns and its parameters.
+            let parameters = reply.bytes.get(HEAD + 7..HEAD + 9).map_or(0, |two| u16::from_le_bytes([two[0], two[1]]));
+            self.prepared.keep(u32::from_le_bytes(number), parameters.into(), PreparedText { text, database });
         } else {
             self.prepared.forget_last();
         }
@@ -573,6 +634,7 @@ impl Client {
     }
 
     async fn execute(&mut self, message: &Message) -> io::Result<()> {
+        let message = &self.prepared.with_types(message);
         let (text, database) = self.prepared.numbered(&message.payload).map(|it| (it.text, it.database)).unzip();
         let database = database.flatten();
         let found = text.as_deref().map_or(Intent::Other, |text| classify(text, self.dialect));
@@ -591,18 +653,35 @@ impl Client {
             let reply = self.change_in(database, text, &mut number).await?;
             return self.wire.send(&reply.counted_from(&mut number)).await;
         }
-        if let (Some(text), Intent::Bulk(tables), true) = (&text, &found, is_exact)
-            && self.value("DATABASE()").await? == database
-        {
-            let mut number = message.next_number();
-            let part = Part { text, bytes: text.as_bytes() };
-            let reply = self.bulk(&part, tables, &message.payload, &mut number).await?;
-            self.wire.send(&reply.counted_from(&mut number)).await?;
+        let text = text.unwrap_or_default();
+        let is_bulk = matches!(found, Intent::Bulk(_)) && is_exact && self.value("DATABASE()").await? == database;
+        // The values come after the command and the statement's number. Long ones were sent ahead, and are not known here.
+        let values = message.payload.get(5..).filter(|_| !std::mem::take(&mut self.has_long_data));
+        let expected = match values {
+            Some(values) => self.expect(&text, &found, values).await?,
+            None => None,
+        };
+        if expected.is_none() && !is_bulk {
+            self.follow(&text, &found);
+            self.pass(message, Kind::Results).await?;
             return self.after().await;
         }
-        self.follow(text.as_deref().unwrap_or_default(), &found);
-        self.pass(message, Kind::Results).await?;
-        self.after().await
+        let mut number = message.next_number();
+        let reply = match (self.done_before(expected.as_ref()).await?, &found) {
+            (Some(reply), _) => reply,
+            (None, Intent::Bulk(tables)) if is_bulk => {
+                let part = Part { text: &text, bytes: text.as_bytes() };
+                let reply = self.bulk(&part, tables, &message.payload, &mut number).await?;
+                self.ran(expected, reply).await?
+            }
+            (None, _) => {
+                self.follow(&text, &found);
+                let reply = self.backend.lock().await.command(&message.payload, Kind::Results).await?;
+                self.ran(expected, reply).await?
+            }
+        };
+        self.after().await?;
+        self.wire.send(&reply.counted_from(&mut number)).await
     }
 
     /// Reports when rows that the client wrote are there to stay, and when it has given its locks back.
@@ -610,9 +689,13 @@ impl Client {
         if self.is_fenced && self.locks.is_none() {
             self.fence(Vec::new()).await;
         }
-        if self.wrote && !self.backend.lock().await.is_in_transaction() {
+        let (in_transaction, has_failed) = {
+            let backend = self.backend.lock().await;
+            (backend.is_in_transaction(), backend.has_failed)
+        };
+        if !in_transaction {
             self.wrote = false;
-            let _ = self.shared.requests.send(Request::Recorded);
+            self.record_writes(has_failed).await;
         }
         Ok(())
     }
@@ -625,6 +708,10 @@ impl Client {
         let Some(mut answer) = Response::new(kind, Form { short: backend.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut backend.wire, &mut self.wire, &mut answer).await;
         backend.status = answer.status.unwrap_or(backend.status);
+        backend.has_failed = answer.failed;
+        if answer.failed && !self.writes.pending.is_empty() {
+            backend.read_status().await?;
+        }
         ended
     }
 }
@@ -647,54 +734,6 @@ async fn lock_again(backend: &mut BackendConnection, locks: &str, dialect: Diale
         backend.ask(&format!("LOCK TABLES {}", there.join(", "))).await?;
     }
     Ok(())
-}
-
-/// Passes an answer on while it comes in, however long it is.
-async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Response) -> io::Result<()> {
-    // What is still to come of the packet that was looked at last, and what follows from it.
-    let (mut rest, mut step) = (0, Step::More);
-    loop {
-        let bytes = node.unread();
-        let mut passed = 0;
-        loop {
-            let part = rest.min(bytes.len() - passed);
-            passed += part;
-            rest -= part;
-            if rest > 0 || step != Step::More {
-                break;
-            }
-            let next = &bytes[passed..];
-            let Some((length, _)) = read_head(next) else { break };
-            let Some(seen) = next.get(HEAD..HEAD + length.min(LOOK)) else { break };
-            step = answer.packet(seen, length);
-            passed += HEAD;
-            rest = length;
-        }
-        if passed > 0 {
-            client.send(&bytes[..passed]).await?;
-            node.take(passed);
-        }
-        match step {
-            Step::End if rest == 0 => return Ok(()),
-            Step::File if rest == 0 => {
-                step = Step::More;
-                // The file goes on until an empty packet.
-                loop {
-                    let part = client.message().await?;
-                    node.send(&part.packets()).await?;
-                    if part.payload.is_empty() {
-                        break;
-                    }
-                }
-            }
-            _ => {}
-        }
-        // Whoever has gone waits for nothing.
-        tokio::select! {
-            filled = node.fill() => filled?,
-            heard = client.fill(), if client.unread().len() < AHEAD => heard?,
-        }
-    }
 }
 
 fn not_exact() -> Reply {

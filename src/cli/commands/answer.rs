@@ -1,0 +1,61 @@
+//! `schema answer`.
+
+use crate::cli::Global;
+use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::output;
+use crate::config::ConnectionArgs;
+use crate::engine::migrate::OpenQuestion;
+use crate::failure::{ExitCode, Failure};
+use crate::report::printable;
+
+/// Shows or answers the question that `schema migrate --wait-for-answer` waits with.
+///
+/// On a terminal it asks you. With --yes the statement runs; with --no the tool gets the refusal.
+#[derive(Debug, clap::Args)]
+#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(after_help = "Examples:
+  schema answer
+  schema answer 3f9a21c7 --yes")]
+pub(crate) struct Args {
+    /// The question, as `migrate` has named it. An answer for one question never goes to another.
+    #[arg(value_name = "ID", required_if_eq("yes", "true"))]
+    id: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
+    /// Refuse the statement.
+    #[arg(long, conflicts_with = "yes")]
+    no: bool,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(answer(args, global))
+}
+
+async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings_to_change("schema answer", "schema status", &args.connection)?;
+    let connector = global.connect(&settings).await?;
+    let open = OpenQuestion::find(&connector, &settings).await?;
+    let Some(open) = open.filter(|open| args.id.as_ref().is_none_or(|id| *id == open.question.id)) else {
+        return match args.id {
+            Some(id) => Err(Failure::refused(format!("No question `{id}` is open.")).next("schema answer")),
+            None => output::print("No question is open.\n").map(|()| ExitCode::Done),
+        };
+    };
+    let question = printable(&open.question.to_string()).into_owned();
+    let accepted = match Terminal::open() {
+        _ if args.consent.yes || args.no => args.consent.yes,
+        Some(mut terminal) => {
+            let _paused = crate::cli::terminal::live_view::pause();
+            terminal.yes(&format!("{question}\nRun it?"))
+        }
+        None => {
+            output::print(&format!("{question}\nNext: schema answer {} --yes\n", open.question.id))?;
+            return Ok(ExitCode::Done);
+        }
+    };
+    open.answer(accepted).await?;
+    output::print(&format!("{}: {question}\n", if accepted { "Accepted" } else { "Refused" }))?;
+    Ok(ExitCode::Done)
+}

@@ -1,0 +1,255 @@
+//! `schema migrate`.
+
+mod address;
+mod command_line;
+mod dry_run;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::process::{Child, Command};
+
+use address::EndpointAddress;
+
+use crate::cli::metrics::MetricsArg;
+use crate::cli::planning::{KeepArg, MethodArg};
+use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::{live_view, output};
+use crate::cli::{Global, child};
+use crate::cluster::Connector;
+use crate::cluster::facts::glance_all;
+use crate::config::{ConnectionArgs, Node, Settings, parse_duration};
+use crate::endpoint::{Endpoint, Throwaway};
+use crate::engine::Signals;
+use crate::engine::migrate::{Asking, Baseline, Ended, Migration, Question, Terms, choose_node, unreplicated_names};
+use crate::engine::planner::find_writer;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::DATA_LOSS;
+use crate::report::printable;
+
+const NO_CLIENT: &str = "No client has connected to the endpoint: the command may take its address from elsewhere.";
+
+/// Runs a migration tool against a local endpoint that speaks MySQL's protocol.
+///
+/// Its schema changes are planned and run as by `schema apply`; everything else passes to one node. The tool logs in with its
+/// own account. The command finds the address in MYSQL_HOST, MYSQL_TCP_PORT and, where it is set, DATABASE_URL; {host}, {port}
+/// and {url} in its arguments stand for it. No other run changes the cluster meanwhile. The exit code is the command's.
+#[derive(Debug, clap::Args)]
+#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(after_help = "Examples:
+  schema migrate -- alembic upgrade head
+  schema migrate --yes -- mariadb -h{host} -P{port} app -e 'ALTER TABLE t DROP COLUMN old'
+  schema migrate --dry-run -- alembic upgrade head
+  schema migrate --listen 127.0.0.1:3307")]
+pub(crate) struct Args {
+    /// The command and its arguments.
+    #[arg(last = true, required_unless_present_any = ["serve", "listen"], value_name = "COMMAND")]
+    command: Vec<OsString>,
+    /// Serve whoever connects, without a command, until a signal comes.
+    #[arg(long, conflicts_with = "command")]
+    serve: bool,
+    /// Where to listen. Without a command, the same as --serve. [default: 127.0.0.1 and a free port]
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Option<String>,
+    /// Run the command against a throwaway server, and print what the real run would do and ask.
+    #[arg(long, requires = "command")]
+    dry_run: bool,
+    /// Hold a statement that needs an answer for so long, notify, and take the answer from `schema answer`.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "dry_run")]
+    wait_for_answer: Option<Duration>,
+    /// Wait so long for another run to end.
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = parse_duration)]
+    wait: Duration,
+    /// How statements reach the nodes.
+    #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
+    method: MethodArg,
+    /// Accept a condition: CODE for every statement, CODE@ID for the one that a refusal named; may be repeated.
+    #[arg(long, value_name = "CODE", value_delimiter = ',')]
+    accept: Vec<String>,
+    #[command(flatten)]
+    keep: KeepArg,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    metrics: MetricsArg,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let metrics = args.metrics.start(global)?;
+    let ended = crate::cli::block_on(migrate(args, global));
+    let code = ended.as_ref().map_or_else(|failure| failure.code.number().into(), |code| *code);
+    metrics.end(u8::try_from(code).unwrap_or(u8::MAX));
+    let code = ended?;
+    // The command's own exit code is passed on, and the program's codes have no room for it.
+    std::process::exit(code);
+}
+
+impl Args {
+    /// The name of the command, by which the journal finds its earlier starts. `None` for a service.
+    fn title(&self) -> Option<String> {
+        let name = self.command.first()?;
+        Some(Path::new(name).file_name().unwrap_or(name).to_string_lossy().into_owned())
+    }
+
+    fn terms(&self) -> Terms {
+        let accepted = self.accept.iter().cloned().chain(self.consent.yes.then(|| DATA_LOSS.to_owned())).collect();
+        Terms { accepted, wanted: self.method.into(), command_line: command_line::this() }
+    }
+
+    fn asking(&self) -> Asking {
+        match self.wait_for_answer {
+            Some(limit) => Asking::Journal(limit),
+            None if !self.consent.yes && Terminal::open().is_some() => Asking::Terminal(ask_on_terminal),
+            None => Asking::Nobody,
+        }
+    }
+}
+
+fn ask_on_terminal(question: &Question) -> bool {
+    let _paused = live_view::pause();
+    let text = printable(&format!("\nThe tool waits with this statement: {question}\nRun it?")).into_owned();
+    Terminal::open().is_some_and(|mut terminal| terminal.yes(&text))
+}
+
+async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
+    let mut settings = global.settings_to_change("schema migrate", "schema plan", &args.connection)?;
+    args.keep.adjust(&mut settings.policy);
+    if !args.dry_run {
+        global.recorder.announce("migrate", &settings);
+    }
+    let connector = global.connect(&settings).await?;
+    let mut signals = Signals::listen()?;
+    if args.dry_run {
+        return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
+    }
+    let mut view = RunView::new(RunFormat::Human, global);
+    let mut migration = Migration::new(&connector, &settings, args.terms(), args.asking(), args.title());
+    match args.title() {
+        Some(_) => migration.begin(args.wait, &mut view, &mut signals).await?,
+        None => migration.may_serve(&mut view, &mut signals).await?,
+    }
+    let (mut endpoint, baseline, mut child) = match start(&args, &mut migration, &connector, &settings).await {
+        Ok(started) => started,
+        Err(failure) => {
+            migration.give_up(&failure).await;
+            return Err(failure);
+        }
+    };
+    if child.is_none() {
+        output::note(&format!("Listening on {}; node {}.", endpoint.address, endpoint.node().name));
+    }
+    let code = loop {
+        tokio::select! {
+            biased;
+            Some(request) = endpoint.requests.recv() => {
+                report(migration.serve(request, &endpoint, &mut view, &mut signals).await.unwrap_or_default());
+                // A service ends with the change that was stopped.
+                if child.is_none() && signals.heard() {
+                    break 0;
+                }
+            }
+            text = migration.lost() => {
+                output::note(&format!("schema: {text} The command is ended."));
+                if let Some(child) = &mut child {
+                    child::end(child).await;
+                }
+                break i32::from(ExitCode::Refused.number());
+            }
+            () = migration.is_idle() => report(migration.release(0, &endpoint, &mut view, &mut signals).await),
+            status = ended(&mut child) => break child::exit_code(status)?,
+            () = signals.next(), if child.is_none() => break 0,
+        }
+    };
+    migration.unlock_all().await;
+    let seen = endpoint.seen();
+    let bypass = match baseline {
+        Some(baseline) => baseline.check(&connector, &seen, &migration.plans()).await,
+        None => None,
+    };
+    let mut ended = migration.release(code, &endpoint, &mut view, &mut signals).await;
+    view.clear();
+    if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
+        ended.notes.push(NO_CLIENT.to_owned());
+    }
+    report(ended);
+    bypass.map_or(Ok(code), Err)
+}
+
+/// A tool's own error message may have cut the refusal off, or buried it.
+fn report(ended: Ended) {
+    for text in ended.notes.into_iter().chain(ended.refusal.map(|refusal| refusal.to_string())) {
+        output::note(&format!("schema: {}", printable(&text)));
+    }
+}
+
+/// Opens the endpoint, and starts the command.
+async fn start(
+    args: &Args,
+    migration: &mut Migration<'_>,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<(Endpoint, Option<Baseline>, Option<Child>), Failure> {
+    let writer = find_writer(connector, settings, &glance_all(connector).await).await;
+    let node = choose_node(connector, writer.as_ref().map(|writer| writer.node.as_str())).await?;
+    let baseline =
+        async { if args.command.is_empty() { None } else { Baseline::read(connector, settings, &node).await } };
+    let (unreplicated, baseline) = tokio::join!(unreplicated_names(connector, &node, None), baseline);
+    let endpoint = open_endpoint(args, node, settings, None).await?;
+    endpoint.beware_of(unreplicated?);
+    migration.recall(&endpoint).await?;
+    let child = start_command(args, &endpoint)?;
+    Ok((endpoint, baseline, child))
+}
+
+async fn open_endpoint(
+    args: &Args,
+    node: Node,
+    settings: &Settings,
+    throwaway: Option<Throwaway>,
+) -> Result<Endpoint, Failure> {
+    let address = args.listen.as_deref().unwrap_or("127.0.0.1:0");
+    let opened = Endpoint::open(address, node, &settings.tls, throwaway).await;
+    opened.map_err(|error| Failure::usage(format!("`{address}` cannot be listened on: {error}.")))
+}
+
+/// Starts the command, where there is one.
+fn start_command(args: &Args, endpoint: &Endpoint) -> Result<Option<Child>, Failure> {
+    let Some((name, arguments)) = args.command.split_first() else { return Ok(None) };
+    let place = EndpointAddress::of(endpoint.address, std::env::var("DATABASE_URL").ok());
+    let mut command = Command::new(name);
+    command.args(arguments.iter().map(|argument| place.fill(argument)));
+    command.env("MYSQL_HOST", &place.host).env("MYSQL_TCP_PORT", &place.port);
+    if std::env::var_os("DATABASE_URL").is_some() {
+        command.env("DATABASE_URL", &place.url);
+    }
+    let child = command
+        .spawn()
+        .map_err(|error| Failure::usage(format!("`{}` could not be started: {error}.", name.display())))?;
+    pass_signals(&child)?;
+    Ok(Some(child))
+}
+
+async fn ended(child: &mut Option<Child>) -> std::io::Result<std::process::ExitStatus> {
+    match child {
+        Some(child) => child.wait().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Passes signals on, also while a schema change runs.
+fn pass_signals(child: &Child) -> Result<(), Failure> {
+    let Some(id) = child.id() else { return Ok(()) };
+    for signal in child::SIGNALS {
+        let mut stream = child::listen(signal)?;
+        tokio::spawn(async move {
+            while stream.recv().await.is_some() {
+                child::send(Some(id), signal);
+            }
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,44 @@
+//! A dry run: the real node checks a client's password, and a throwaway server gets all that the client says after that.
+
+use std::io;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::backend::BackendConnection;
+use super::{Request, Waiting};
+use crate::config::Address;
+use crate::sql::quote_name;
+use crate::wire::{Wire, log_in_like, packets};
+
+/// The server of a dry run.
+#[derive(Clone, Debug)]
+pub struct Throwaway {
+    /// Its unix socket.
+    pub address: Address,
+    /// An account without a password, which only that socket takes.
+    pub user: String,
+}
+
+/// Ends a client's session with the real node, and gives it one with the throwaway server. That server gets the databases that
+/// the client's account can see.
+pub(super) async fn move_to(
+    server: &Throwaway,
+    mut real: BackendConnection,
+    database: &str,
+    requests: &mpsc::UnboundedSender<Request>,
+) -> io::Result<BackendConnection> {
+    const QUIT: u8 = 0x01;
+    let databases = real.values("SHOW DATABASES").await?.into_iter().flatten().flatten().collect();
+    real.wire.send(&packets(0, &[QUIT])).await?;
+    let (waiting, copied) = oneshot::channel();
+    let _ = requests.send(Request::Copy(databases, Waiting { _client: waiting }));
+    let _ = copied.await;
+    let mut wire = Wire::connect(&server.address).await?;
+    let thread = log_in_like(&mut wire, &real.agreed, &server.user).await?;
+    let mut backend = BackendConnection::new(wire, real.agreed, thread);
+    let first = if database.is_empty() { "DO 0".to_owned() } else { format!("USE {}", quote_name(database)) };
+    match backend.ask(&first).await?.error {
+        Some(error) => Err(io::Error::other(error.message)),
+        None => Ok(backend),
+    }
+}

@@ -1,0 +1,153 @@
+//! Gets the answer to a question while the tool waits: from the person at the terminal, or through the journal from
+//! `schema answer` on any host.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use super::Migration;
+use super::question::Question;
+use crate::cluster::Connector;
+use crate::cluster::journal::Journal;
+use crate::cluster::lease::Holder;
+use crate::config::Settings;
+use crate::engine::Signals;
+use crate::engine::runtime::notify::{News, message, send};
+use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::event::Event;
+use crate::failure::Failure;
+use crate::run::RunKind;
+
+/// How often the journal is asked for an answer.
+const LOOK: Duration = Duration::from_millis(250);
+/// The member of a journal entry that holds a question, and the one that names its answer.
+const QUESTION: &str = "question";
+const ANSWER_AT: &str = "answer_at";
+
+/// Who answers.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Asking {
+    /// Nobody: a question is a refusal.
+    #[default]
+    Nobody,
+    /// The person at the terminal. The function blocks.
+    Terminal(fn(&Question) -> bool),
+    /// `schema answer`, within this time.
+    Journal(Duration),
+}
+
+impl Migration<'_> {
+    /// Whether somebody accepts the conditions.
+    pub(super) async fn is_accepted(
+        &mut self,
+        question: &Question,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> bool {
+        let answered = async {
+            match self.asking {
+                Asking::Nobody => false,
+                Asking::Terminal(ask) => {
+                    // On a thread of its own, so that the endpoint keeps the tool's sessions alive.
+                    let ((answer, answered), question) = (oneshot::channel(), question.clone());
+                    std::thread::spawn(move || answer.send(ask(&question)));
+                    answered.await.unwrap_or(false)
+                }
+                Asking::Journal(limit) => self.wait_for_answer(question, limit, sink).await,
+            }
+        };
+        tokio::select! {
+            accepted = answered => accepted,
+            () = signals.next() => false,
+        }
+    }
+
+    async fn wait_for_answer(&mut self, question: &Question, limit: Duration, sink: &mut dyn Listener) -> bool {
+        let Some(command) = &mut self.command else { return false };
+        command.questions += 1;
+        let name = format!("{}?{}", command.writer.run(), command.questions);
+        if let Err(error) = command.writer.write(QUESTION, &json!({ QUESTION: question, ANSWER_AT: name })).await {
+            tracing::warn!("The question could not be asked. {error}");
+            return false;
+        }
+        let next = format!("schema answer {} --yes", question.id);
+        let text = format!("A statement waits for an answer: {question}\nNext: {next}");
+        let mut notice = message(News::Waiting, &command.board, &text);
+        notice["next"] = next.into();
+        send(&self.settings.notify, &notice);
+        report_without_run(Event::Waiting { text }, sink);
+
+        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+        let deadline = Instant::now() + limit;
+        // The first entry of a name stays, so an answer either comes in time or learns that it has not.
+        let answer = loop {
+            let is_late = Instant::now() >= deadline;
+            if is_late && let Err(error) = journal.leave_message(&name, &json!({ "accepted": false })).await {
+                tracing::info!("{error}");
+            }
+            match journal.last_entry(&name).await {
+                Ok(Some((_, _, answer))) => break answer,
+                _ if is_late => break Value::Null,
+                _ => sleep(LOOK).await,
+            }
+        };
+        journal.close().await;
+        let accepted = answer["accepted"] == true;
+        let text = match answer["by"].as_str() {
+            Some(by) => format!("{by} has answered {}.", if accepted { "yes" } else { "no" }),
+            None => "Nobody has answered in time.".to_owned(),
+        };
+        report_without_run(Event::Hint { node: None, text }, sink);
+        accepted
+    }
+}
+
+/// A question that a `migrate` waits with.
+pub struct OpenQuestion {
+    /// What it asks.
+    pub question: Question,
+    name: String,
+    journal: Journal,
+}
+
+impl OpenQuestion {
+    /// The question of the command that holds the lease, if it has no answer yet.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn find(connector: &Connector, settings: &Settings) -> Result<Option<Self>, Failure> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        if !journal.exists().await? {
+            return Ok(None);
+        }
+        let lease = journal.lease().await?;
+        let Some(id) = lease.run.as_deref().filter(|_| !lease.is_gone()) else { return Ok(None) };
+        if journal.run(id).await?.is_none_or(|run| run.kind != RunKind::Migrate) {
+            return Ok(None);
+        }
+        let entry = journal.last_entry(id).await?.map(|(_, _, body)| body).unwrap_or_default();
+        let (Ok(question), Some(name)) = (serde_json::from_value(entry[QUESTION].clone()), entry[ANSWER_AT].as_str())
+        else {
+            return Ok(None);
+        };
+        let is_open = journal.last_entry(name).await?.is_none();
+        Ok(is_open.then(|| Self { question, name: name.to_owned(), journal }))
+    }
+
+    /// Answers it.
+    ///
+    /// # Errors
+    /// When its time was over, or somebody else was faster (exit 3).
+    pub async fn answer(mut self, accepted: bool) -> Result<(), Failure> {
+        let answer = json!({ "accepted": accepted, "by": Holder::this().to_string() });
+        self.journal.leave_message(&self.name, &answer).await?;
+        let stands = self.journal.last_entry(&self.name).await?.is_some_and(|(_, _, first)| first == answer);
+        self.journal.close().await;
+        match stands {
+            true => Ok(()),
+            false => Err(Failure::refused("The question is no longer open. Your answer does not count.")),
+        }
+    }
+}

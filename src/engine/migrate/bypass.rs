@@ -1,0 +1,90 @@
+//! A tool may find the cluster by itself, through a unix socket or an option file. Its schema changes then run as plain TOI, unasked.
+//! The endpoint cannot prevent that. It shows in the definitions before and after the command.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{Connector, snapshot};
+use crate::config::{Node, Settings};
+use crate::ddl::ast::{Kind, Operation};
+use crate::endpoint::Seen;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::{Method, Plan, PlannedStatement};
+use crate::verify::{Object, ObjectKind, SchemaSnapshot, Scope};
+
+/// So many objects are named.
+const NAMED: usize = 5;
+
+/// The definitions on one node before a command.
+pub struct Baseline {
+    node: Node,
+    scope: Scope,
+    before: SchemaSnapshot,
+}
+
+impl Baseline {
+    /// Reads them. `None` where that fails: the command runs all the same.
+    pub async fn read(connector: &Connector, settings: &Settings, node: &Node) -> Option<Self> {
+        let scope = Scope { exclude: vec![settings.journal.database.clone()], ..Scope::default() };
+        let before = look(connector, node, &scope).await?;
+        Some(Self { node: node.clone(), scope, before })
+    }
+
+    /// The failure where objects have changed that none of these plans explains.
+    pub async fn check(&self, connector: &Connector, seen: &Seen, plans: &[Plan]) -> Option<Failure> {
+        // What a procedure does is not seen.
+        if seen.any_call {
+            return None;
+        }
+        let after = look(connector, &self.node, &self.scope).await?;
+        let all: BTreeSet<&Object> = self.before.objects.keys().chain(after.objects.keys()).collect();
+        let changed = all.into_iter().filter(|object| self.before.objects.get(object) != after.objects.get(object));
+        // Other applications may change their own databases meanwhile.
+        let is_the_tool_s = |object: &&Object| !seen.any_client || seen.databases.contains(&object.database);
+        let unexplained: Vec<String> = changed
+            .filter(is_the_tool_s)
+            .filter(|object| !plans.iter().any(|plan| plan.statements.iter().any(|one| may_change(plan, one, object))))
+            .map(ToString::to_string)
+            .collect();
+        let more =
+            unexplained.len().checked_sub(NAMED + 1).map_or_else(String::new, |more| format!(" and {} more", more + 1));
+        let names = unexplained.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
+        let text = format!(
+            "The schema has changed past the endpoint while the command ran, without any plan or check: {names}{more}."
+        );
+        let advice = "The tool has most likely connected to a node by itself. Take the socket, host and port out of its \
+                      configuration and option files, or pass {host} and {port} as its arguments.";
+        (!unexplained.is_empty()).then(|| Failure::new(ExitCode::Unknown, text).hint(advice).next("schema verify"))
+    }
+}
+
+async fn look(connector: &Connector, node: &Node, scope: &Scope) -> Option<SchemaSnapshot> {
+    let read = connector.observe(node, async |session| {
+        session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+        snapshot(session, scope).await
+    });
+    read.await
+        .inspect_err(|error| tracing::warn!("A tool that goes past the endpoint will not be noticed. {error}"))
+        .ok()
+}
+
+/// Whether a statement may have changed an object. Rather yes than no.
+fn may_change(plan: &Plan, statement: &PlannedStatement, object: &Object) -> bool {
+    if statement.idle {
+        return false;
+    }
+    let renames = |operation: &&Operation| {
+        matches!(operation, Operation::RenameTable(_) | Operation::RenameColumn { .. } | Operation::ChangeColumn { .. })
+    };
+    let keeps_to_its_table = matches!(statement.method, Method::Toi | Method::Rsu | Method::Rows)
+        && matches!(
+            statement.effect.kind,
+            Kind::CreateTable | Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::Dml
+        )
+        && !crate::ddl::parse(&statement.source.sql, plan.dialect()).operations().iter().any(renames);
+    let mut names = statement.effect.names.iter().chain(&statement.effect.tables);
+    !keeps_to_its_table
+        || object.kind == ObjectKind::Trigger
+        || names.any(|name| {
+            name.database.eq_ignore_ascii_case(&object.database) && name.table.eq_ignore_ascii_case(&object.name)
+        })
+}

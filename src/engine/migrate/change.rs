@@ -1,0 +1,332 @@
+//! One change that a tool has sent: it is recognised as completed, or planned, asked about and run.
+
+use super::Migration;
+use super::question::{Question, statement_id};
+use super::record::Entry;
+use super::refusal::{self, ClientError, ErrorSource};
+use super::tool_session::{ClientAccount, ToolSession, gone, triggers_ask_who, values_of};
+use super::unreplicated_names;
+use crate::ddl::ast::Kind;
+use crate::endpoint::replay::Verdict;
+use crate::endpoint::{Change, Endpoint, Reply, digest};
+use crate::engine::Signals;
+use crate::engine::apply::apply_for;
+use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
+use crate::engine::planner::{self, Carried, Planned, Request};
+use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::event::Event;
+use crate::failure::Failure;
+use crate::migration::Text;
+use crate::plan::{LOCK_RELEASED, Method, NO_BALANCER, Override, Plan, PlannedStatement, WRITE_STALL};
+use crate::run::{Ending, Outcome};
+use crate::sql::{Cursor, Dialect, tokens, without_secrets};
+
+impl Migration<'_> {
+    /// Plans and runs what a client asks for. The answer is for the client.
+    pub(super) async fn change(
+        &mut self,
+        change: &Change,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Reply {
+        let answer = match &self.halted {
+            Some(why) => Err(Failure::refused(why.clone()).next("schema resume").into()),
+            None if change.of_rows => self.change_rows(change, endpoint, sink, signals).await,
+            None => self.change_schema(change, endpoint, sink, signals).await,
+        };
+        self.refusal = None;
+        let reply = answer.unwrap_or_else(|error| {
+            crate::engine::report_refusal(&error.failure, sink);
+            let reply = error.reply();
+            self.refusal = Some(error.failure);
+            reply
+        });
+        if reply.error.is_some() && !change.of_rows {
+            self.record(Entry { refused: true, ..Entry::default() }).await;
+        }
+        reply
+    }
+
+    async fn change_schema(
+        &mut self,
+        change: &Change,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let sql = change.sql.as_str();
+        let session = match begin(change).await? {
+            Ok(session) => session,
+            Err(refused) => return Ok(refused),
+        };
+        self.record_writes(change.writes.clone(), endpoint).await;
+        if let Some(command) = &mut self.command {
+            command.databases.insert(session.home().to_owned());
+        }
+        let (home, is_harmless) = (session.home(), is_harmless(sql, change.dialect));
+        let verdict = endpoint.replay().verdict(home, &digest(sql, change.dialect, &[]));
+        let repeated = |place: usize, sink: &mut dyn Listener| {
+            match is_harmless {
+                true => drop(endpoint.replay().pass(home, place)),
+                false => endpoint.replay().repeated(home, place),
+            }
+            done_before(sink)
+        };
+        if let Verdict::Done(place) = verdict {
+            return Ok(repeated(place, sink));
+        }
+        let id = statement_id(home, sql, change.dialect);
+        let Planned { plan, findings } = loop {
+            let planned = self.plan(&session, sql, &id).await?;
+            if let Some(misfit) = refusal::misfit(&planned.plan) {
+                if let Verdict::DoneIfRefused(place) = verdict {
+                    return Ok(repeated(place, sink));
+                }
+                match refusal::for_the_server(sql, change.dialect, misfit) {
+                    Some(ErrorSource::Server(text)) => {
+                        return Ok(change.backend.lock().await.ask(&text).await.map_err(gone)?);
+                    }
+                    Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
+                    None => {}
+                }
+            }
+            let shown = planned.plan.shown();
+            let question = Question::of(&id, sql, &shown, &shown.statements);
+            let mut question = question.ok_or_else(|| refusal::of_plan(&shown, sql, session.database.as_deref()))?;
+            self.add_own_conditions(&mut question, &shown, change.backend.lock().await.thread());
+            if question.conditions.is_empty() {
+                break planned;
+            }
+            // An answer that has not helped is not asked for again.
+            if question.answers().all(|answer| self.terms.accepted.contains(&answer)) {
+                return Err(refusal::of_plan(&shown, sql, session.database.as_deref()));
+            }
+            if !self.is_accepted(&question, sink, signals).await {
+                return Err(refusal::unanswered(&question, self.terms.next([&question])));
+            }
+            // The cluster may have changed while the person thought, so the statement is planned anew.
+            self.terms.accepted.extend(question.answers());
+        };
+        if let Some(failure) = planner::failure(&findings) {
+            return Err(failure.into());
+        }
+        // That nothing is done, or a table is emptied again, implies nothing about the statements after it.
+        let implies_nothing = is_harmless || plan.passes.is_empty();
+        let reply = match plan.passes.is_empty() {
+            // Nothing of it concerns the other nodes.
+            true => change.backend.lock().await.ask(sql).await.map_err(gone)?,
+            false => self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?,
+        };
+        match verdict {
+            _ if reply.error.is_some() => {}
+            Verdict::DoneIfRefused(place) if implies_nothing => drop(endpoint.replay().pass(home, place)),
+            _ if implies_nothing => {}
+            verdict => endpoint.replay().ran(home, verdict),
+        }
+        Ok(reply)
+    }
+
+    /// The conditions that come from the tool's session and from the configuration.
+    fn add_own_conditions(&self, question: &mut Question, plan: &Plan, thread: u32) {
+        if let Some(why) = self.locks.unfenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
+            let text = "The session has locked tables, and other writers cannot be kept out during this change.";
+            question.add(LOCK_RELEASED, format!("{text} {why}"));
+        }
+        if plan.rolls() && self.settings.balancers.is_empty() && !plan.accepts(NO_BALANCER) {
+            let text = "It rolls, and no load balancer is configured. You take each node out of rotation yourself.";
+            question.add(NO_BALANCER, text.to_owned());
+        }
+    }
+
+    /// Plans a statement with the answers that hold for it.
+    async fn plan(&mut self, session: &ToolSession, sql: &str, id: &str) -> Result<Planned, Failure> {
+        let accepted = self.terms.for_all().chain(self.terms.for_one(id)).map(ToOwned::to_owned).collect();
+        let texts = vec![Text::new("statement", session.script(sql))];
+        let request = Request { accepted, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
+        self.connector.keep_sessions();
+        if let Some(carried) = self.carried.take() {
+            let planned =
+                planner::plan(self.connector, self.settings, &Request { carried: Some(carried), ..request.clone() })
+                    .await?;
+            // Any other method rests on how much the clients write, which takes a longer look.
+            if is_brief(&planned.plan) {
+                self.carried = Some(carried);
+                return Ok(planned);
+            }
+        }
+        let planned = planner::plan(self.connector, self.settings, &request).await?;
+        self.carried = planned.plan.rates.filter(|_| is_brief(&planned.plan)).map(|rates| Carried { rates });
+        // The stall is the last resort: a roll may have become possible since it was accepted.
+        let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);
+        if may_stall && planned.plan.refused().next().is_some() {
+            return planner::plan(self.connector, self.settings, &Request { wanted: Override::Toi, ..request }).await;
+        }
+        Ok(planned)
+    }
+
+    /// Changes many rows as `schema apply` does: in parts that clients do not notice, or in one transaction that is tried again
+    /// when it loses against them. What cannot be run so runs as the client sent it.
+    async fn change_rows(
+        &mut self,
+        change: &Change,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let sql = change.sql.as_str();
+        // Nothing was written in its transaction; it may have read.
+        let session = match begin(change).await? {
+            Ok(session) => session,
+            Err(refused) => return Ok(refused),
+        };
+        if crate::ddl::parse(sql, change.dialect).kind == Kind::Call {
+            return self.call(change, &session).await;
+        }
+        let verdict = endpoint.replay().verdict(session.home(), &digest(sql, change.dialect, &[]));
+        if let Verdict::Done(place) = verdict {
+            endpoint.replay().pass(session.home(), place);
+            return Ok(done_before(sink));
+        }
+        let (account, values) = {
+            let mut backend = change.backend.lock().await;
+            (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(gone)?)
+        };
+        let planned = self.plan(&session, sql, &statement_id(session.home(), sql, change.dialect)).await?;
+        let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
+        if planned.plan.passes.is_empty()
+            || !only_rows
+            || planned.plan.refused().next().is_some()
+            || planner::failure(&planned.findings).is_some()
+            || account.may(&planned.plan).is_err()
+            || triggers_ask_who(self.connector, endpoint.node(), &planned.plan).await?
+        {
+            return Ok(change.backend.lock().await.ask(sql).await.map_err(gone)?);
+        }
+        let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
+        let left = request.rows_left.clone();
+        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?;
+        let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
+        let mut backend = change.backend.lock().await;
+        backend.ask(&left.values.script).await.map_err(gone)?;
+        let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
+        Ok(backend.changed(left.changed, left.matched, id))
+    }
+
+    /// Runs a CALL in the client's session. One that only changes rows, and not too many, is tried again when it loses against
+    /// clients.
+    async fn call(&mut self, change: &Change, session: &ToolSession) -> Result<Reply, ClientError> {
+        let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
+        let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
+        let may_repeat = call.is_some_and(|call| {
+            call.method == Method::Rows
+                && call.effect.kind == Kind::Call
+                && call.rows.as_ref().is_some_and(|rows| {
+                    !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
+                })
+        });
+        let mut backend = change.backend.lock().await;
+        let reply =
+            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
+        Ok(reply.map_err(gone)?)
+    }
+
+    async fn run(
+        &mut self,
+        plan: Plan,
+        change: &Change,
+        endpoint: &Endpoint,
+        request: ToolRequest,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
+        let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
+        let client = ClientSession::new(&endpoint.node().name, change.backend.clone());
+        // The client's own session runs the others, and its server says what it may.
+        let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
+        if by_the_run && !change.of_rows {
+            ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan)?;
+        }
+        if !at_once && !change.of_rows {
+            let asker = change.backend.lock().await.thread();
+            endpoint.close_doors(asker).await;
+        }
+        let request = ToolRequest { client: at_once.then(|| client.clone()), takes_errors: change.of_rows, ..request };
+        let ended = self.apply(plan, endpoint, request, sink, signals).await;
+        endpoint.open_doors();
+        let ending = ended?;
+        match client.answer() {
+            answer if ending.outcome == Outcome::Done => Ok(answer.unwrap_or_else(Reply::done)),
+            Some(answer) if answer.error.is_some() && ending.outcome.is_final() => Ok(answer),
+            _ => Err(refusal::of_run(ending, change.of_rows)),
+        }
+    }
+
+    /// Runs a plan within the command's run.
+    pub(super) async fn apply(
+        &mut self,
+        plan: Plan,
+        endpoint: &Endpoint,
+        request: ToolRequest,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Ending, Failure> {
+        let waiting = endpoint.sessions().into_iter().map(|thread| (endpoint.node().name.clone(), thread));
+        let request = ToolRequest { aside: waiting.chain(self.locks.threads()).collect(), ..request };
+        let keeps_engine = |one: &PlannedStatement| {
+            let has = |word: &str| one.execute.to_ascii_uppercase().contains(word);
+            matches!(one.effect.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex)
+                && !["ENGINE", "RENAME", "PARTITION"].into_iter().any(has)
+        };
+        let changes = plan.statements.iter().filter(|one| one.rows.is_none() && !keeps_engine(one));
+        let tables: Vec<_> = changes.flat_map(|one| one.effect.names.clone()).collect();
+        let around = self.command.as_mut().map(|command| &mut command.writer);
+        let ended = apply_for(plan.clone(), self.connector, self.settings, request, around, sink, signals).await;
+        match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
+            Ok(names) => endpoint.beware_of(names),
+            Err(error) => tracing::warn!("The engines of the changed tables could not be read: {error}"),
+        }
+        let ending = ended?;
+        if !ending.outcome.is_final() {
+            self.halted = Some(format!("An earlier schema change of this command is not finished: {}", ending.text));
+        }
+        if let Some(command) = &mut self.command {
+            command.has_run(plan, ending.outcome == Outcome::Done);
+        }
+        Ok(ending)
+    }
+}
+
+/// Reads the session of a change, and commits its transaction as the statement would. The server's error where it cannot read the
+/// statement, which leaves the transaction as it is, or where the commit fails.
+pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
+    let mut backend = change.backend.lock().await;
+    let session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
+    if session.is_ok() && backend.is_in_transaction() {
+        let committed = backend.ask("COMMIT").await.map_err(gone)?;
+        if committed.error.is_some() {
+            return Ok(Err(committed));
+        }
+    }
+    Ok(session)
+}
+
+/// Whether all of a plan runs in TOI.
+fn is_brief(plan: &Plan) -> bool {
+    plan.statements.iter().all(|statement| statement.idle || statement.method == Method::Toi)
+}
+
+/// An earlier command has completed this very statement, and ended before the tool could note it.
+fn done_before(sink: &mut dyn Listener) -> Reply {
+    let text = "An earlier command has completed this statement, and did not come to its end. It is not run again.";
+    report_without_run(Event::Hint { node: None, text: text.to_owned() }, sink);
+    Reply::done()
+}
+
+/// Whether a statement leaves the schema as it is where it has run before, and whatever came after it.
+pub(super) fn is_harmless(sql: &str, dialect: Dialect) -> bool {
+    let kind = crate::ddl::parse(sql, dialect).kind;
+    let only_once = Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();
+    kind == Kind::TruncateTable || kind.name().starts_with("create_") && only_once
+}

@@ -1,0 +1,236 @@
+//! `migrate --dry-run`: the tool runs against a throwaway server, and what it sends there is planned against the real cluster.
+
+use super::change::{begin, is_harmless};
+use super::question::{Question, Terms, statement_id};
+use super::record::History;
+use super::throwaway::{FEW_ROWS, ThrowawayServer};
+use super::tool_session::{ToolSession, gone};
+use crate::cluster::{Connector, quote_name};
+use crate::config::{Node, Settings};
+use crate::endpoint::replay::Verdict;
+use crate::endpoint::{Change, Endpoint, Reply, Request, Throwaway, Write, digest};
+use crate::engine::planner;
+use crate::failure::Failure;
+use crate::migration::Text;
+use crate::plan::{Method, Plan, PlannedStatement, seconds};
+use crate::report::run::one_line;
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// A statement that the tool has sent, and the throwaway server has taken.
+struct Sent {
+    sql: String,
+    session: ToolSession,
+    /// Its name in an answer. A row change has none: it is never asked about.
+    id: Option<String>,
+}
+
+/// A dry run under way.
+pub struct DryRun<'a> {
+    connector: &'a Connector,
+    settings: &'a Settings,
+    server: ThrowawayServer,
+    sent: Vec<Sent>,
+    /// How many row changes could not be planned.
+    unseen: usize,
+    failure: Option<Failure>,
+}
+
+/// What the real run would do.
+#[derive(Debug, Default)]
+pub struct Forecast {
+    /// The schema changes and backfills in their order: method, time and statement.
+    pub lines: Vec<String>,
+    /// The time of all of them, in seconds.
+    pub seconds: f64,
+    /// What somebody has to accept.
+    pub questions: Vec<Question>,
+    /// The statements that no answer lets run, and why.
+    pub refused: Vec<(String, String)>,
+    /// Why the cluster is not ready.
+    pub not_ready: Option<Failure>,
+    /// What this dry run could not see, a sentence each.
+    pub limits: Vec<String>,
+}
+
+impl<'a> DryRun<'a> {
+    /// Starts the throwaway server.
+    ///
+    /// # Errors
+    /// When its packages are missing, or the node cannot be asked.
+    pub async fn start(connector: &'a Connector, settings: &'a Settings, node: &Node) -> Result<Self, Failure> {
+        let server = ThrowawayServer::start(connector, node).await?;
+        Ok(Self { connector, settings, server, sent: Vec::new(), unseen: 0, failure: None })
+    }
+
+    /// Where the endpoint sends its clients.
+    pub fn target(&self) -> Throwaway {
+        self.server.target()
+    }
+
+    /// Tells the endpoint what earlier commands of this title have completed.
+    ///
+    /// # Errors
+    /// When the journal or the tables cannot be read.
+    pub async fn recall(&self, title: &str, endpoint: &Endpoint) -> Result<(), Failure> {
+        let history = History::read(self.connector, self.settings, title, "").await?;
+        endpoint.replay().load(history.completed);
+        Ok(())
+    }
+
+    /// Does what a client asks for, on the throwaway server.
+    pub async fn serve(&mut self, request: Request, endpoint: &Endpoint) {
+        let served = match request {
+            Request::Copy(mut databases, _client) => {
+                databases.retain(|name| *name != self.settings.journal.database);
+                self.server.copy(self.connector, endpoint.node(), databases).await
+            }
+            Request::Wrote(writes, _client) => {
+                self.wrote(&writes);
+                Ok(())
+            }
+            Request::Lock(..) => Ok(()),
+            Request::Change(change) => self.change(&change, endpoint).await.map(|reply| change.answer(reply)),
+        };
+        self.failure = self.failure.take().or(served.err());
+    }
+
+    fn wrote(&mut self, writes: &[Write]) {
+        for write in writes {
+            let Some(sql) = write.sql.clone() else {
+                self.unseen += 1;
+                continue;
+            };
+            let mut session = self.sent.last().map(|last| last.session.clone()).unwrap_or_default();
+            session.database = Some(write.database.clone()).filter(|name| !name.is_empty());
+            self.sent.push(Sent { sql, session, id: None });
+        }
+    }
+
+    async fn change(&mut self, change: &Change, endpoint: &Endpoint) -> Result<Reply, Failure> {
+        let session = match begin(change).await? {
+            Ok(session) => session,
+            Err(refused) => return Ok(refused),
+        };
+        self.wrote(&change.writes);
+        let (sql, home) = (change.sql.as_str(), session.home());
+        let implies_nothing = change.of_rows || is_harmless(sql, change.dialect);
+        let verdict = endpoint.replay().verdict(home, &digest(sql, change.dialect, &[]));
+        let repeated = |place: usize| {
+            match implies_nothing {
+                true => drop(endpoint.replay().pass(home, place)),
+                false => endpoint.replay().repeated(home, place),
+            }
+            Ok(Reply::done())
+        };
+        if let Verdict::Done(place) = verdict {
+            return repeated(place);
+        }
+        let mut backend = change.backend.lock().await;
+        let mut reply = backend.ask(sql).await.map_err(gone)?;
+        // The parent rows may be in a table that was too large to be copied. The plan asks the real ones.
+        if !change.of_rows && reply.error.as_ref().is_some_and(|error| error.code == server_error::NO_REFERENCED_ROW_2)
+        {
+            reply = backend.ask(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}")).await.map_err(gone)?;
+        }
+        match verdict {
+            Verdict::DoneIfRefused(place) if reply.error.is_some() => return repeated(place),
+            _ if reply.error.is_some() => return Ok(reply),
+            _ if implies_nothing => {}
+            verdict => endpoint.replay().ran(home, verdict),
+        }
+        let id = (!change.of_rows).then(|| statement_id(home, sql, change.dialect));
+        self.sent.push(Sent { sql: sql.to_owned(), session, id });
+        Ok(reply)
+    }
+
+    /// Takes the throwaway server down, and plans what the tool has sent.
+    ///
+    /// # Errors
+    /// When the copy has failed, or too little of the cluster can be seen.
+    pub async fn end(self, terms: &Terms) -> Result<Forecast, Failure> {
+        let Self { connector, settings, server, sent, unseen, failure } = self;
+        failure.map_or(Ok(()), Err)?;
+        let mut forecast = Forecast { limits: limits(&server.missing, unseen), ..Forecast::default() };
+        drop(server);
+        if sent.is_empty() {
+            return Ok(forecast);
+        }
+        let (accepted, wanted) = (terms.for_all().map(ToOwned::to_owned).collect(), terms.wanted);
+        let request = planner::Request { accepted, wanted, ..planner::Request::new(texts(&sent), None) };
+        let planned = planner::plan(connector, settings, &request).await?;
+        let plan = planned.plan.shown();
+        for (number, sent) in sent.iter().enumerate() {
+            let name = text_name(number);
+            let statements: Vec<&PlannedStatement> =
+                plan.statements.iter().filter(|one| one.source.file == name && !one.idle).collect();
+            forecast.add(sent, &plan, &statements, terms);
+        }
+        forecast.not_ready = planner::failure(&planned.findings);
+        Ok(forecast)
+    }
+}
+
+fn text_name(number: usize) -> String {
+    format!("statement {}", number + 1)
+}
+
+/// One text for each statement, with what changes the session since the one before it.
+fn texts(sent: &[Sent]) -> Vec<Text> {
+    let first = ToolSession::default();
+    let before = std::iter::once(&first).chain(sent.iter().map(|sent| &sent.session));
+    let text = |(number, (sent, before)): (usize, (&Sent, &ToolSession))| {
+        let home = sent.session.database.as_ref().filter(|_| sent.session.database != before.database);
+        let home = home.map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
+        Text::new(text_name(number), format!("{home}{}{}", sent.session.settings_after(before), sent.sql))
+    };
+    sent.iter().zip(before).enumerate().map(text).collect()
+}
+
+impl Forecast {
+    /// Adds a statement of the tool, for which these stand in the plan.
+    fn add(&mut self, sent: &Sent, plan: &Plan, statements: &[&PlannedStatement], terms: &Terms) {
+        let time: f64 = statements.iter().filter_map(|one| one.estimate.total_seconds).sum();
+        self.seconds += time;
+        let shown = one_line(&without_secrets(&sent.sql));
+        let mut methods: Vec<&str> = statements.iter().map(|one| one.method.name()).collect();
+        methods.dedup();
+        let Some(id) = &sent.id else {
+            // Whatever a plan has against a row change, the endpoint lets it pass.
+            if statements
+                .iter()
+                .any(|one| one.method == Method::Rows && one.rows.as_ref().is_some_and(|rows| rows.large))
+            {
+                self.lines.push(format!("{:<11} {:>7}  {shown}", Method::Rows.name(), seconds(time)));
+            }
+            return;
+        };
+        let mut method = methods.join("+");
+        match Question::of(id, &sent.sql, plan, statements.iter().copied()) {
+            Some(mut question) => {
+                method = method.replace(Method::Refuse.name(), "IF ACCEPTED");
+                question.conditions.retain(|(code, _)| !terms.for_one(id).any(|answered| answered == code));
+                self.questions.extend(Some(question).filter(|question| !question.conditions.is_empty()));
+            }
+            None => {
+                let why = statements.iter().filter(|one| one.method == Method::Refuse).map(|one| one.why());
+                self.refused.push((shown.clone(), why.collect::<Vec<_>>().join(" ")));
+            }
+        }
+        self.lines.push(format!("{method:<11} {:>7}  {shown}", seconds(time)));
+    }
+}
+
+fn limits(missing: &[String], unseen: usize) -> Vec<String> {
+    let mut limits = vec![
+        format!("Tables of more than {FEW_ROWS} rows were empty. The tool may send other statements on the real rows."),
+        "The tool had every privilege, and the server was the one installed on this machine.".to_owned(),
+    ];
+    if unseen > 0 {
+        limits.push(format!("Row changes with bound values, and those of procedures, were not planned: {unseen}."));
+    }
+    if !missing.is_empty() {
+        limits.push(format!("These could not be copied: {}.", missing.join(", ")));
+    }
+    limits
+}

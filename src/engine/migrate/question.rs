@@ -1,0 +1,140 @@
+//! What a person has to accept before a statement of a tool may run. An answer names its statement, and holds for no other.
+
+use serde::{Deserialize, Serialize};
+
+use crate::endpoint::digest;
+use crate::plan::{DATA_LOSS, Override, Plan, PlannedStatement, Strategy, WRITE_STALL};
+use crate::reason_code;
+use crate::report::run::one_line;
+use crate::sql::{Dialect, without_secrets};
+
+/// What the user allows the tool's statements.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    /// `CODE` for every statement, `CODE@ID` for one.
+    pub accepted: Vec<String>,
+    /// `--method`.
+    pub wanted: Override,
+    /// The command line up to its `--`, and from there on. It has no secrets.
+    pub command_line: (String, String),
+}
+
+impl Terms {
+    /// The codes that hold for every statement.
+    pub(super) fn for_all(&self) -> impl Iterator<Item = &str> {
+        self.accepted.iter().map(String::as_str).filter(|answer| !answer.contains('@'))
+    }
+
+    /// The codes that were given for this statement alone.
+    pub(super) fn for_one<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a str> {
+        self.accepted.iter().filter_map(move |answer| answer.strip_suffix(id)?.strip_suffix('@'))
+    }
+
+    /// The command that starts the tool again, with these questions answered.
+    pub fn next<'a>(&self, questions: impl IntoIterator<Item = &'a Question>) -> String {
+        let mut answers: Vec<String> = Vec::new();
+        for answer in questions.into_iter().flat_map(Question::answers) {
+            if !answers.contains(&answer) {
+                answers.push(answer);
+            }
+        }
+        let (head, tail) = &self.command_line;
+        let accept = if answers.is_empty() { String::new() } else { format!(" --accept {}", answers.join(",")) };
+        format!("{head}{accept}{tail}")
+    }
+}
+
+/// Names a statement in an answer. It is the same at every start.
+pub(super) fn statement_id(database: &str, sql: &str, dialect: Dialect) -> String {
+    digest(sql, dialect, database.as_bytes())[..8].to_owned()
+}
+
+/// A statement that runs once its conditions are accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Question {
+    /// The statement's name in an answer.
+    pub id: String,
+    /// The beginning of the statement.
+    pub statement: String,
+    /// Each code, and what accepting it means.
+    pub conditions: Vec<(String, String)>,
+}
+
+impl Question {
+    /// The question about the statements that stand for `sql` in a plan. `None` where one of them is refused and no answer would let
+    /// it run. It has no conditions where nothing is to be asked.
+    pub(super) fn of<'a>(
+        id: &str,
+        sql: &str,
+        plan: &Plan,
+        statements: impl IntoIterator<Item = &'a PlannedStatement>,
+    ) -> Option<Self> {
+        let mut question =
+            Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() };
+        for statement in statements {
+            for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
+                question.add(DATA_LOSS, format!("This destroys data. {loss}"));
+            }
+            if statement.method != crate::plan::Method::Refuse {
+                continue;
+            }
+            for code in &statement.open {
+                let mut conditions = statement.conditions.iter().chain(&statement.rsu.conditions);
+                let condition = conditions.find(|condition| condition.code == *code);
+                question.add(code, condition.map_or_else(|| statement.why(), |condition| condition.text.clone()));
+            }
+            if statement.open.is_empty() {
+                let stalls = statement.alternatives.iter().any(|other| other.code == reason_code::TOI_IN_A_WINDOW);
+                if !stalls || !plan.policy.allows(Strategy::Toi) {
+                    return None;
+                }
+                let stall = statement.reasons.iter().find(|reason| reason.code.starts_with("stall-"));
+                let stall = stall.map_or_else(|| statement.why(), |reason| reason.text.clone());
+                question.add(WRITE_STALL, format!("{stall} No other method can run it."));
+            }
+        }
+        Some(question)
+    }
+
+    /// Adds a condition. Several texts of one code become one.
+    pub(super) fn add(&mut self, code: &str, text: String) {
+        match self.conditions.iter_mut().find(|(known, _)| known == code) {
+            Some((_, known)) if known.contains(&text) => {}
+            Some((_, known)) => *known = format!("{known} {text}"),
+            None => self.conditions.push((code.to_owned(), text)),
+        }
+    }
+
+    /// What accepts it, as values of `--accept`.
+    pub(super) fn answers(&self) -> impl Iterator<Item = String> {
+        self.conditions.iter().map(|(code, _)| format!("{code}@{}", self.id))
+    }
+}
+
+impl std::fmt::Display for Question {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.statement)?;
+        self.conditions.iter().try_for_each(|(code, text)| write!(f, "\n  {text} [{code}@{}]", self.id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn an_answer_holds_for_its_statement_only() {
+        let terms = Terms { accepted: ["a", "b@1234", "c@91234"].map(String::from).to_vec(), ..Terms::default() };
+        assert_eq!(terms.for_all().collect::<Vec<_>>(), ["a"]);
+        assert_eq!(terms.for_one("1234").collect::<Vec<_>>(), ["b"]);
+    }
+
+    #[test]
+    fn a_statement_has_one_name_whatever_its_comments_and_another_in_each_database() {
+        let id = |database, sql| statement_id(database, sql, Dialect::new(ServerVersion::new(10, 11, 19)));
+        assert_eq!(id("a", "DROP TABLE t"), id("a", "DROP /* at 12:00 on web1 */\n TABLE t"));
+        assert_ne!(id("a", "DROP TABLE t"), id("b", "DROP TABLE t"));
+        assert_ne!(id("a", "DROP TABLE t"), id("a", "DROP TABLE u"));
+    }
+}

@@ -1,0 +1,187 @@
+//! The server of a dry run: one node on this machine, with the cluster's definitions and the rows of its small tables.
+
+use std::collections::BTreeSet;
+
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text, snapshot};
+use crate::config::{Address, Node};
+use crate::endpoint::Throwaway;
+use crate::engine::scratch::session::has_safe_engines;
+use crate::failure::Failure;
+use crate::sandbox::{Options, Scoped, Shape};
+use crate::sql::Dialect;
+use crate::verify::{Definition, Object, ObjectKind, SYSTEM_DATABASES, Scope};
+
+/// The rows of a table are copied up to this number. A larger one stays empty.
+pub(super) const FEW_ROWS: usize = 1_000;
+/// The same for a table whose name has one of [`VERSION_WORDS`]: some tools keep a row for each migration of ten years.
+const VERSION_ROWS: usize = 100_000;
+const VERSION_WORDS: [&str; 5] = ["changelog", "migration", "schema", "updatelog", "version"];
+
+/// The settings that decide what a statement does, or that tools ask for.
+const GLOBALS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('character_set_server', 'collation_server', \
+    'default_storage_engine', 'explicit_defaults_for_timestamp', 'innodb_default_row_format', 'innodb_strict_mode', \
+    'lower_case_table_names', 'max_allowed_packet', 'old_mode', 'sql_mode')";
+
+/// It goes down with this value.
+pub(super) struct ThrowawayServer {
+    sandbox: Scoped,
+    user: String,
+    copied: BTreeSet<String>,
+    /// The objects that could not be copied.
+    pub(super) missing: Vec<String>,
+}
+
+fn not_started(error: impl std::fmt::Display) -> Failure {
+    Failure::unobservable(format!("The throwaway server of the dry run failed: {error} Nothing was changed."))
+}
+
+impl ThrowawayServer {
+    /// Starts it, with the settings of a node.
+    pub(super) async fn start(connector: &Connector, node: &Node) -> Result<Self, Failure> {
+        let globals = connector.observe(node, async |session| session.query(GLOBALS).await).await?;
+        // No plugin can be loaded, so no engine reaches another server.
+        let mut extra_my_cnf = "plugin_dir = /nonexistent\nlog_bin_trust_function_creators = ON\n".to_owned();
+        for row in globals.iter() {
+            let (name, value): (String, String) = (row.get(0)?, row.get(1)?);
+            if value.chars().all(|char| char.is_ascii_alphanumeric() || "_,".contains(char)) {
+                extra_my_cnf.push_str(&format!("{name} = \"{value}\"\n"));
+            }
+        }
+        let options = Options {
+            nodes: 1,
+            haproxies: Vec::new(),
+            shapes: vec![Shape::NoBinlog],
+            extra_my_cnf,
+            ..Options::default()
+        };
+        connector.waits_for("starting a throwaway server");
+        let sandbox = Scoped::up("dry-run", &options).await?;
+        // Nobody else on this machine knows the name.
+        let user = format!("tool{}", crate::cluster::lease::Holder::this().taking);
+        let account = format!(
+            "CREATE USER {user}@localhost; GRANT ALL ON *.* TO {user}@localhost WITH GRANT OPTION; REVOKE FILE ON *.* FROM {user}@localhost"
+        );
+        sandbox.nodes()[0].execute(&account).await?;
+        Ok(Self { sandbox, user, copied: BTreeSet::new(), missing: Vec::new() })
+    }
+
+    /// How the endpoint reaches it.
+    pub(super) fn target(&self) -> Throwaway {
+        Throwaway { address: Address::Unix(self.sandbox.nodes()[0].socket()), user: self.user.clone() }
+    }
+
+    /// Copies those of these databases that it does not have yet.
+    pub(super) async fn copy(
+        &mut self,
+        connector: &Connector,
+        node: &Node,
+        mut databases: Vec<String>,
+    ) -> Result<(), Failure> {
+        databases.retain(|name| !SYSTEM_DATABASES.contains(&name.as_str()) && self.copied.insert(name.clone()));
+        if databases.is_empty() {
+            return Ok(());
+        }
+        let mut real = connector.observer(node).await?;
+        real.query("SET SESSION wsrep_sync_wait = 1").await?;
+        let (dialect, schema) =
+            (Dialect::new(real.version()?), snapshot(&mut real, &Scope::of_databases(databases)).await?);
+        let mut copy = self.sandbox.nodes()[0].connect().await?;
+        // Rows come before triggers, and events would run by themselves.
+        let mut left: Vec<(&Object, &Definition)> =
+            schema.objects.iter().filter(|(object, _)| object.kind != ObjectKind::Event).collect();
+        left.sort_by_key(|(object, _)| (object.kind != ObjectKind::Database, object.kind == ObjectKind::Trigger));
+        // A view may need one that comes after it.
+        loop {
+            let mut refused = Vec::new();
+            for (object, definition) in &left {
+                match create(&mut copy, object, definition, dialect).await? {
+                    true if object.kind == ObjectKind::Table => copy_rows(&mut real, &mut copy, object).await?,
+                    true => {}
+                    false => refused.push((*object, *definition)),
+                }
+            }
+            if std::mem::replace(&mut left, refused).len() == left.len() {
+                break;
+            }
+        }
+        self.missing.extend(left.iter().map(|(object, _)| object.to_string()));
+        real.close().await;
+        copy.disconnect().await.map_err(not_started)
+    }
+}
+
+/// Whether the server has taken the definition.
+async fn create(copy: &mut Conn, object: &Object, definition: &Definition, dialect: Dialect) -> Result<bool, Failure> {
+    let Definition::Known { context, sql } = definition else { return Ok(false) };
+    // A copy must not write files in places of the real table's, nor reach other servers.
+    if object.kind == ObjectKind::Table && (!has_safe_engines(sql, dialect) || sql.contains(" DIRECTORY")) {
+        return Ok(false);
+    }
+    let mode = context.iter().find(|(name, _)| name == "sql_mode").map_or("", |(_, mode)| mode);
+    let home = if object.kind == ObjectKind::Database { "mysql" } else { &object.database };
+    let session = format!(
+        "SET sql_mode = ''; USE {}; SET foreign_key_checks = 0, sql_mode = {}",
+        quote_name(home),
+        quote_text(mode)
+    );
+    match async { copy.query_drop(session).await.and(copy.query_drop(without_definer(sql)).await) }.await {
+        Ok(()) => Ok(true),
+        Err(mysql_async::Error::Server(_)) => Ok(false),
+        Err(error) => Err(not_started(error)),
+    }
+}
+
+/// The owner's account is not on the throwaway server.
+fn without_definer(sql: &str) -> String {
+    let without = || {
+        let (head, owner) = sql.split_once(" DEFINER=").filter(|(head, _)| !head.contains(['(', '`']))?;
+        let (_, rest) = owner.split_once(&format!("{} ", owner.chars().next()?))?;
+        Some(format!("{head} {rest}"))
+    };
+    without().unwrap_or_else(|| sql.to_owned())
+}
+
+async fn copy_rows(real: &mut Session, copy: &mut Conn, table: &Object) -> Result<(), Failure> {
+    const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND is_generated = 'NEVER'";
+    let columns: Vec<String> = copy.exec(COLUMNS, (&table.database, &table.name)).await.map_err(not_started)?;
+    let columns: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
+    let is_of_versions = VERSION_WORDS.iter().any(|word| table.name.to_lowercase().contains(word));
+    let (most, name) = (if is_of_versions { VERSION_ROWS } else { FEW_ROWS }, table.quoted());
+    let literal =
+        |column: &String| format!("IF({column} IS NULL, 'NULL', CONCAT('x', QUOTE(HEX(CAST({column} AS BINARY)))))");
+    let sql = format!(
+        "SELECT CONCAT_WS(',', {}) FROM {name} WHERE NOT EXISTS (SELECT 1 FROM (SELECT 1 FROM {name} LIMIT 1 OFFSET {most}) more)",
+        columns.iter().map(literal).collect::<Vec<_>>().join(", ")
+    );
+    let rows = match real.query(&sql).await {
+        // The account may not read it.
+        Err(ClusterError::Server { .. }) => return Ok(()),
+        rows => rows?,
+    };
+    let rows: Vec<String> = rows.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
+    copy.query_drop("SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'").await.map_err(not_started)?;
+    for some in rows.chunks(20) {
+        let insert = format!("INSERT IGNORE INTO {name} ({}) VALUES ({})", columns.join(", "), some.join("), ("));
+        copy.query_drop(insert).await.map_err(not_started)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_owner_is_left_out() {
+        for (shown, made) in [
+            ("CREATE DEFINER=`u`@`%` TRIGGER t", "CREATE TRIGGER t"),
+            ("CREATE DEFINER=\"u\"@\"%\" PROCEDURE \"p\"()", "CREATE PROCEDURE \"p\"()"),
+            ("CREATE TABLE `t` (a int) COMMENT ' DEFINER=`u` '", "CREATE TABLE `t` (a int) COMMENT ' DEFINER=`u` '"),
+        ] {
+            assert_eq!(without_definer(shown), made);
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The session of a migration tool: its settings, its variables, and what its account may do.
+
+use super::refusal::{ClientError, NEEDS_TRUST, NOT_ALLOWED};
+use crate::cluster::{Connector, Session, quote_name};
+use crate::config::Node;
+use crate::endpoint::{BackendConnection, Reply, Texts};
+use crate::engine::apply::session::saved_values::{NAMES, SavedValues};
+use crate::failure::Failure;
+use crate::plan::{Grant, Plan, Right, When};
+use crate::sql::tokens;
+
+/// Settings of a session that decide what a statement does.
+const SETTINGS: &[&str] = &[
+    "alter_algorithm",
+    "block_encryption_mode",
+    "character_set_collations",
+    "check_constraint_checks",
+    "default_storage_engine",
+    "default_week_format",
+    "div_precision_increment",
+    "explicit_defaults_for_timestamp",
+    "foreign_key_checks",
+    "group_concat_max_len",
+    "innodb_strict_mode",
+    "lc_time_names",
+    "old_mode",
+    "sql_mode",
+    "system_versioning_alter_history",
+    "time_zone",
+    "unique_checks",
+];
+
+/// What decides in a session what a statement does.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ToolSession {
+    pub(super) database: Option<String>,
+    /// The settings that differ from the server's, with their values as SQL.
+    settings: Vec<(String, String)>,
+}
+
+impl ToolSession {
+    /// Asks a session, and has the server read a statement in it. Its error, where it cannot.
+    pub(super) async fn read(backend: &mut BackendConnection, sql: &str) -> Result<Result<Self, Reply>, Failure> {
+        let names: Vec<String> = SETTINGS.iter().map(|name| format!("'{name}'")).collect();
+        let settings = format!(
+            "SELECT LOWER(VARIABLE_NAME), SESSION_VALUE, VARIABLE_TYPE FROM information_schema.SYSTEM_VARIABLES WHERE \
+             VARIABLE_NAME IN ({}) AND SESSION_VALUE <> GLOBAL_VALUE ORDER BY 1",
+            names.join(", ")
+        );
+        let answers = backend.read(sql, &["SELECT DATABASE()", &settings]).await.map_err(gone)?;
+        Ok(answers.map(|mut answers| {
+            let settings = answers.pop().unwrap_or_default().iter().filter_map(|row| setting(row)).collect();
+            Self { database: answers.into_iter().flatten().flatten().flatten().next(), settings }
+        }))
+    }
+
+    /// The SET statements that give a session with the settings of `before` those of this one.
+    pub(super) fn settings_after(&self, before: &Self) -> String {
+        let reset = before.settings.iter().filter(|(name, _)| self.settings.iter().all(|(own, _)| own != name));
+        let set = self.settings.iter().filter(|setting| !before.settings.contains(setting));
+        let reset = reset.map(|(name, _)| format!("SET {name} = DEFAULT; "));
+        reset.chain(set.map(|(name, value)| format!("SET {name} = {value}; "))).collect()
+    }
+
+    /// A statement with the settings before it, for a new session.
+    pub(super) fn script(&self, sql: &str) -> String {
+        self.settings_after(&Self::default()) + sql
+    }
+
+    /// The name of the default database in the record of a command.
+    pub(super) fn home(&self) -> &str {
+        self.database.as_deref().unwrap_or_default()
+    }
+}
+
+fn setting(row: &[Option<String>]) -> Option<(String, String)> {
+    let [Some(name), Some(value), Some(kind)] = row else { return None };
+    let is_bare = kind.starts_with("BOOL") || kind.contains("INT");
+    Some((name.clone(), if is_bare { value.clone() } else { format!("'{}'", value.replace('\'', "''")) }))
+}
+
+/// The variables of a client's session, and what else decides how its texts compare.
+pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Result<SavedValues> {
+    let names = backend.values(NAMES).await?;
+    let mut values = SavedValues::of(&names, &backend.values(&SavedValues::query(&names)).await?);
+    if let Some(collation) =
+        backend.values("SELECT @@collation_connection").await?.into_iter().flatten().flatten().next()
+    {
+        values.script.push_str(&format!(", SESSION collation_connection = {}", quote_name(&collation)));
+    }
+    Ok(values)
+}
+
+/// Whether a trigger of the plan's tables asks who is connected. It would get another answer in a session of the run.
+pub(super) async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Result<bool, Failure> {
+    const BODIES: &str = "SELECT action_statement FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
+    const WHO: &[&str] = &["CONNECTION_ID", "SESSION_USER", "SYSTEM_USER", "USER"];
+    let asks = |body: &str| {
+        tokens(body, plan.dialect()).windows(2).any(|two| two[0].is_any(body, WHO) && two[1].is_punct(b'('))
+    };
+    let look = async |session: &mut Session| {
+        for table in plan.statements.iter().flat_map(|statement| &statement.effect.names) {
+            for row in session.query_with(BODIES, (&table.database, &table.table)).await?.iter() {
+                if asks(&row.get::<String>(0)?) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    };
+    Ok(connector.observe(node, look).await?)
+}
+
+pub(super) fn gone(error: std::io::Error) -> Failure {
+    Failure::unobservable(format!("The client's session with its node broke: {error}."))
+}
+
+/// The client for whom something is done.
+pub(super) struct ClientAccount {
+    /// `log_bin_trust_function_creators` is ON.
+    trusted: bool,
+    /// `user@host`.
+    account: String,
+    grants: Vec<Grant>,
+}
+
+impl ClientAccount {
+    pub(super) async fn read(backend: &mut BackendConnection) -> Result<Self, Failure> {
+        // With ANSI_QUOTES the server would print the names in other quotes.
+        let grants: Texts = backend.values("SET STATEMENT sql_mode = '' FOR SHOW GRANTS").await.map_err(gone)?;
+        let who = backend.values("SELECT @@GLOBAL.log_bin_trust_function_creators, CURRENT_USER()").await;
+        let who = who.map_err(gone)?.pop().unwrap_or_default();
+        let column = |at: usize| who.get(at).cloned().flatten().unwrap_or_default();
+        let grants = grants.iter().flatten().flatten().filter_map(|line| Grant::read(line)).collect();
+        Ok(Self { trusted: column(0) == "1", account: column(1), grants })
+    }
+
+    fn needs(&self, when: &When) -> bool {
+        match when {
+            When::Always => true,
+            When::NotBy(account) => !account.replace('\'', "").eq_ignore_ascii_case(&self.account),
+            When::Untrusted | When::UntrustedInLog => !self.trusted,
+        }
+    }
+
+    /// The account of `schema` only does for a client what that client could have done.
+    pub(super) fn may(&self, plan: &Plan) -> Result<(), ClientError> {
+        let allowed = |right: &Right| self.grants.iter().any(|grant| grant.allows(&right.privilege, &right.on));
+        let mut needs = plan.statements.iter().flat_map(|statement| &statement.effect.needs);
+        let lacking =
+            needs.find(|need| self.needs(&need.when) && !need.any.is_empty() && !need.any.iter().any(allowed));
+        let Some(need) = lacking else { return Ok(()) };
+        if matches!(need.when, When::Untrusted | When::UntrustedInLog) {
+            let text = "While log_bin_trust_function_creators is OFF, only an account with SUPER may create triggers and \
+                        functions. Nothing was changed.";
+            let next = "SET GLOBAL log_bin_trust_function_creators = ON, on every node";
+            return Err(ClientError::new(NEEDS_TRUST, Failure::refused(text).next(next)));
+        }
+        let what = format!("{} ON {}", need.any[0].privilege, need.any[0].on);
+        let failure = Failure::refused(format!("The account of this session lacks {what}. Nothing was changed."));
+        let (user, host) = self.account.rsplit_once('@').unwrap_or((&self.account, "%"));
+        let next = format!("GRANT {what} TO {}@{}", quote_name(user), quote_name(host));
+        Err(ClientError::new(NOT_ALLOWED, failure.next(next)))
+    }
+}

@@ -1,0 +1,169 @@
+//! A second start goes on where the first one was refused or killed.
+
+use std::process::Command;
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+
+use super::{columns, config, follow_next, ran, script, through};
+use crate::support::{Ran, database, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("migrate::restart::after_row_changes_and_an_implicit_index", after_row_changes_and_an_implicit_index),
+        trial("migrate::restart::after_another_application", after_another_application),
+        trial("migrate::restart::after_a_restore_rows_are_written_again", after_a_restore_rows_are_written_again),
+        trial("migrate::restart::bound_values_tell_row_changes_apart", bound_values_tell_row_changes_apart),
+        trial("migrate::restart::refused_at_each_statement", || at_each_statement("ALTER TABLE nosuch ADD a INT;")),
+        trial("migrate::restart::killed_at_each_statement", || at_each_statement("\\! kill -9 $SCHEMA_PID $PPID")),
+    ]
+}
+
+fn start(sandbox: &Sandbox, options: &[&str], command: &Command) -> Ran {
+    ran(through(&config(sandbox, "10s"), options, command))
+}
+
+async fn after_row_changes_and_an_implicit_index() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "rows_between").await;
+    let made = "create table shelf (id int primary key, size int); create table book (id int primary key auto_increment, shelf_id int, \
+                old int, constraint on_shelf foreign key (shelf_id) references shelf (id)); insert into shelf values (1, 1)";
+    sandbox.nodes()[0].execute_in("rows_between", made).await?;
+    let sql = "create index by_shelf on book (shelf_id, id); alter table shelf modify size bigint; update shelf set size = size + 1; \
+               insert into book (shelf_id) values (1); alter table book drop foreign key on_shelf; alter table book drop column old; \
+               update shelf set size = size * 10 + last_insert_id(); alter table book add constraint on_shelf foreign key (shelf_id) \
+               references shelf (id)";
+    let refused = start(&sandbox, &[], &script(&sandbox, "rows_between", sql)).expect_code(1);
+    follow_next(&refused.stderr).expect_code(0);
+    assert_eq!(columns(&sandbox, "rows_between", "book").await?, "id*,shelf_id");
+    let rows = "select concat(size, ' ', (select count(*) from rows_between.book)) from rows_between.shelf";
+    assert_eq!(sandbox.nodes()[0].value(rows).await?.as_deref(), Some("21 1"));
+    Ok(())
+}
+
+async fn after_another_application() -> Result<(), Error> {
+    let sandbox = shared().await;
+    for name in ["one_app", "other_app"] {
+        database(&sandbox, name).await;
+        sandbox.nodes()[0].execute_in(name, "create table loan (id int primary key, old int)").await?;
+    }
+    let sql = "alter table loan add due date; alter table loan drop old";
+    let refused = start(&sandbox, &[], &script(&sandbox, "one_app", sql)).expect_code(1);
+    start(&sandbox, &["--yes"], &script(&sandbox, "other_app", sql)).expect_code(0);
+    start(&sandbox, &[], &script(&sandbox, "one_app", "select count(*) from loan")).expect_code(0);
+    follow_next(&refused.stderr).expect_code(0);
+    for name in ["one_app", "other_app"] {
+        assert_eq!(columns(&sandbox, name, "loan").await?, "id*,due");
+    }
+    Ok(())
+}
+
+async fn after_a_restore_rows_are_written_again() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let restore = async || {
+        database(&sandbox, "restored").await;
+        sandbox.nodes()[0].execute_in("restored", "create table t (id int primary key, old int)").await
+    };
+    restore().await?;
+    let refused =
+        start(&sandbox, &[], &script(&sandbox, "restored", "insert into t (id) values (1); alter table t drop old"))
+            .expect_code(1);
+    // A table knows the second in which it was made.
+    tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
+    restore().await?;
+    follow_next(&refused.stderr).expect_code(0);
+    assert_eq!(sandbox.nodes()[0].value("select count(*) from restored.t").await?.as_deref(), Some("1"));
+    Ok(())
+}
+
+/// PHP's driver sends the types of the values with the first EXECUTE only, and the node does not get that one the second time.
+async fn bound_values_tell_row_changes_apart() -> Result<(), Error> {
+    const TOOL: &str = r#"
+        $login = parse_ini_file($argv[1]);
+        $db = new mysqli(getenv('MYSQL_HOST'), $login['user'], $login['password'], 'bound', (int) getenv('MYSQL_TCP_PORT'));
+        $insert = $db->prepare('INSERT INTO t (a) VALUES (?)');
+        $insert->bind_param('i', $a);
+        foreach (explode(',', $argv[2]) as $value) { $a = (int) $value; $insert->execute(); echo $insert->insert_id > 0 ? '+' : '-'; }
+        $db->query('ALTER TABLE t DROP old');
+    "#;
+    let sandbox = shared().await;
+    database(&sandbox, "bound").await;
+    sandbox.nodes()[0]
+        .execute_in("bound", "create table t (id int primary key auto_increment, a int, old int)")
+        .await?;
+    let tool = |values: &str| {
+        let mut command = Command::new("/usr/bin/php");
+        command.args(["-r", TOOL]).arg(sandbox.app_cnf()).arg(values);
+        command
+    };
+    start(&sandbox, &[], &tool("1,2")).expect_code(255);
+    assert_eq!(start(&sandbox, &["--yes"], &tool("1,2,3")).expect_code(0).stdout, "+++");
+    assert_eq!(
+        sandbox.nodes()[0].value("select group_concat(a order by id) from bound.t").await?.as_deref(),
+        Some("1,2,3")
+    );
+    Ok(())
+}
+
+/// Ten statements of which none may run twice. The same UPDATE stands in each step.
+fn step(n: usize) -> [String; 10] {
+    [
+        "UPDATE counter SET n = n + 1;".to_owned(),
+        format!("CREATE TABLE t{n} (id INT PRIMARY KEY, old INT);"),
+        format!("INSERT INTO t{n} VALUES (1, 10), (2, 20);"),
+        format!("ALTER TABLE t{n} ADD new INT;"),
+        format!("BEGIN; UPDATE t{n} SET new = old + 1; UPDATE counter SET n = n * 2; COMMIT;"),
+        format!("ALTER TABLE t{n} DROP old;"),
+        format!("CREATE INDEX by_new ON t{n} (new);"),
+        format!("DELETE FROM t{n} ORDER BY id LIMIT 1;"),
+        format!("RENAME TABLE t{n} TO u{n};"),
+        format!("CREATE VIEW v{n} AS SELECT new FROM u{n};"),
+    ]
+}
+
+/// A tool that notes each of five steps. It is stopped before its first statement, started again and stopped before its second one,
+/// and so on. It must end as it does in one start.
+async fn at_each_statement(stop: &'static str) -> Result<(), Error> {
+    const TOOL: &str = r#"
+        export SCHEMA_PID=$PPID
+        db() { mariadb --defaults-file="$1" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" -N "$2"; }
+        for step in $(seq "$(echo 'SELECT COUNT(*) FROM version' | db "$1" "$2")" 4); do db "$1" "$2" < "$3/$step.sql" || exit 1; done
+    "#;
+    let sandbox = shared().await;
+    let folder = tempfile::tempdir().unwrap();
+    let start = |name: &str, stop_at: Option<usize>| {
+        for n in 0..5 {
+            let mut lines = step(n).to_vec();
+            if let Some(at) = stop_at.filter(|at| at / 10 == n) {
+                lines.insert(at % 10, stop.to_owned());
+            }
+            let text = format!("{}\nINSERT INTO version VALUES ({n});\n", lines.join("\n"));
+            std::fs::write(folder.path().join(format!("{n}.sql")), text).unwrap();
+        }
+        let mut tool = Command::new("/bin/sh");
+        tool.args(["-c", TOOL, "tool"]).arg(sandbox.app_cnf()).arg(name).arg(folder.path());
+        start(&sandbox, &["--yes"], &tool)
+    };
+    let mut ends = Vec::new();
+    for (name, stops) in [("at_once", 0), ("stopped", 50)] {
+        database(&sandbox, name).await;
+        let made = "create table version (v int primary key); create table counter (id int primary key, n int); insert into counter values (1, 0)";
+        sandbox.nodes()[0].execute_in(name, made).await?;
+        for at in 0..stops {
+            let stopped = start(name, Some(at));
+            let errors: Vec<&str> = stopped.stderr.lines().filter(|line| line.starts_with("ERROR")).collect();
+            assert!(
+                stopped.code != 0 && errors.iter().all(|error| error.contains("nosuch")),
+                "at {at}: {}",
+                stopped.stderr
+            );
+        }
+        start(name, None).expect_code(0);
+        let rows: Vec<String> = (0..5).map(|n| format!("(select group_concat(new) from {name}.v{n})")).collect();
+        let end = format!("select concat_ws(' ', n, {}) from {name}.counter", rows.join(", "));
+        ends.push((sandbox.nodes()[0].value(&end).await?, columns(&sandbox, name, "u4").await?));
+    }
+    assert_eq!(ends[0], (Some("62 21 21 21 21 21".to_owned()), "id*,new".to_owned()));
+    assert_eq!(ends[1], ends[0]);
+    Ok(())
+}
