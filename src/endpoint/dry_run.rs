@@ -4,9 +4,10 @@ use std::io;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::backend::BackendConnection;
+use super::backend::{BackendConnection, Reply};
 use super::{Request, Waiting};
 use crate::config::Address;
+use crate::server_error;
 use crate::sql::quote_name;
 use crate::wire::{Wire, log_in_like, packets};
 
@@ -40,5 +41,20 @@ pub(super) async fn move_to(
     match backend.ask(&first).await?.error {
         Some(error) => Err(io::Error::other(error.message)),
         None => Ok(backend),
+    }
+}
+
+impl BackendConnection {
+    /// Runs a statement once more where it has missed a parent row: that may be among the rows that were not copied.
+    ///
+    /// # Errors
+    /// When the connection breaks.
+    pub(crate) async fn without_parents(&mut self, sql: &str, reply: Reply) -> io::Result<Reply> {
+        match &reply.error {
+            Some(error) if error.code == server_error::NO_REFERENCED_ROW_2 => {
+                self.ask(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}")).await
+            }
+            _ => Ok(reply),
+        }
     }
 }

@@ -39,6 +39,12 @@ pub(crate) struct Completed {
     pub(crate) undone: bool,
 }
 
+/// The rows of these tables have changed since, so their completed row changes run again.
+pub(crate) fn run_again(completed: &mut [Completed], tables: &[String]) {
+    let is_of_them = |write: &Write| write.tables.iter().any(|table| tables.contains(table));
+    completed.iter_mut().filter(|one| one.write.as_ref().is_some_and(is_of_them)).for_each(|one| one.digest = None);
+}
+
 /// What to do with a statement. The number is the place of its earlier self.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -83,6 +89,11 @@ impl Replay {
     pub(crate) fn load(&mut self, completed: BTreeMap<String, Vec<Completed>>) {
         let sequence = |(database, completed)| (database, Sequence { completed, ..Sequence::default() });
         self.sequences = completed.into_iter().map(sequence).collect();
+    }
+
+    /// A client has committed a row change that no record will have.
+    pub(crate) fn note_unrecorded(&mut self, write: &Write) {
+        self.sequences.values_mut().for_each(|sequence| run_again(&mut sequence.completed, &write.tables));
     }
 
     /// The tool has queried tables of these names.

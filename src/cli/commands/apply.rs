@@ -67,7 +67,7 @@ async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 enum Outcome {
-    Ran(Ending),
+    Ran(Box<Ending>),
     /// Nothing was to be run, for this reason.
     Idle(&'static str),
 }
@@ -94,7 +94,8 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     connector.keep_sessions();
     let ended = plan_and_run(wanted, args, &connector, &settings, global, view).await;
     connector.close_kept_sessions().await;
-    Ok(ended?.map_or(Outcome::Idle("This was a dry run: nothing was changed."), Outcome::Ran))
+    Ok(ended?
+        .map_or(Outcome::Idle("This was a dry run: nothing was changed."), |ending| Outcome::Ran(Box::new(ending))))
 }
 
 /// `None` after a dry run.

@@ -90,7 +90,8 @@ impl Client {
                 return Ok(None);
             }
         }
-        self.writes.count += 1;
+        // A dry run writes no journal.
+        self.writes.count += usize::from(self.shared.throwaway.is_none());
         self.writes.by_engine = false;
         let database = self.database().await?;
         // A password can be guessed from its digest.
@@ -118,6 +119,10 @@ impl Client {
             return Ok(reply);
         };
         self.writes.pending.truncate(after);
+        let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some()) {
+            Some(sql) => self.backend.lock().await.without_parents(sql, reply).await?,
+            None => reply,
+        };
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
             (Some(error), Verdict::DoneIfRefused(place)) if is_repeating && OUTDATED.contains(&error.code) => {

@@ -31,17 +31,17 @@ impl Baseline {
 
     /// The failure where objects have changed that none of these plans explains.
     pub async fn check(&self, connector: &Connector, seen: &Seen, plans: &[Plan]) -> Option<Failure> {
-        // What a procedure does is not seen.
-        if seen.any_call {
+        // What a procedure does is not seen. And other applications may change their own databases meanwhile.
+        if seen.any_call || seen.any_client && seen.databases.is_empty() {
             return None;
         }
-        let after = look(connector, &self.node, &self.scope).await?;
+        let scope = Scope { databases: seen.databases.iter().cloned().collect(), ..self.scope.clone() };
+        let after = look(connector, &self.node, &scope).await?;
         let all: BTreeSet<&Object> = self.before.objects.keys().chain(after.objects.keys()).collect();
-        let changed = all.into_iter().filter(|object| self.before.objects.get(object) != after.objects.get(object));
-        // Other applications may change their own databases meanwhile.
-        let is_the_tool_s = |object: &&Object| !seen.any_client || seen.databases.contains(&object.database);
-        let unexplained: Vec<String> = changed
-            .filter(is_the_tool_s)
+        let unexplained: Vec<String> = all
+            .into_iter()
+            .filter(|object| scope.has_database(&object.database) && self.scope.has_database(&object.database))
+            .filter(|object| self.before.objects.get(object) != after.objects.get(object))
             .filter(|object| !plans.iter().any(|plan| plan.statements.iter().any(|one| may_change(plan, one, object))))
             .map(ToString::to_string)
             .collect();

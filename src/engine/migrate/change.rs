@@ -77,7 +77,7 @@ impl Migration<'_> {
             return Ok(repeated(place, sink));
         }
         let id = statement_id(home, sql, change.dialect);
-        let Planned { plan, findings } = loop {
+        let Planned { plan, findings, .. } = loop {
             let planned = self.plan(&session, sql, &id).await?;
             if let Some(misfit) = refusal::misfit(&planned.plan) {
                 if let Verdict::DoneIfRefused(place) = verdict {

@@ -1,21 +1,26 @@
 //! `migrate --dry-run`: the tool runs against a throwaway server, and what it sends there is planned against the real cluster.
 
+use std::collections::BTreeMap;
+
 use super::change::{begin, is_harmless};
 use super::question::{Question, Terms, statement_id};
 use super::record::History;
-use super::throwaway::{FEW_ROWS, ThrowawayServer};
+use super::throwaway::{ROWS, ThrowawayServer};
 use super::tool_session::{ToolSession, gone};
 use crate::cluster::{Connector, quote_name};
 use crate::config::{Node, Settings};
+use crate::ddl::{Algorithm, Loss};
 use crate::endpoint::replay::Verdict;
 use crate::endpoint::{Change, Endpoint, Reply, Request, Throwaway, Write, digest};
 use crate::engine::planner;
 use crate::failure::Failure;
 use crate::migration::Text;
-use crate::plan::{Method, Plan, PlannedStatement, seconds};
+use crate::plan::{DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL, seconds};
 use crate::report::run::one_line;
-use crate::server_error;
 use crate::sql::without_secrets;
+
+/// So many row changes of the same tables in a row are planned. More are a loop over rows, and tell the plan nothing new.
+const ALIKE: usize = 20;
 
 /// A statement that the tool has sent, and the throwaway server has taken.
 struct Sent {
@@ -23,6 +28,8 @@ struct Sent {
     session: ToolSession,
     /// Its name in an answer. A row change has none: it is never asked about.
     id: Option<String>,
+    /// For a schema change: how many rows the tool had written to each table by then.
+    written: BTreeMap<String, u64>,
 }
 
 /// A dry run under way.
@@ -31,6 +38,10 @@ pub struct DryRun<'a> {
     settings: &'a Settings,
     server: ThrowawayServer,
     sent: Vec<Sent>,
+    /// How many rows the tool has written, by table in lower case.
+    written: BTreeMap<String, u64>,
+    /// How many row changes each set of tables has got since the last schema change.
+    alike: BTreeMap<Vec<String>, usize>,
     /// How many row changes could not be planned.
     unseen: usize,
     failure: Option<Failure>,
@@ -60,7 +71,16 @@ impl<'a> DryRun<'a> {
     /// When its packages are missing, or the node cannot be asked.
     pub async fn start(connector: &'a Connector, settings: &'a Settings, node: &Node) -> Result<Self, Failure> {
         let server = ThrowawayServer::start(connector, node).await?;
-        Ok(Self { connector, settings, server, sent: Vec::new(), unseen: 0, failure: None })
+        Ok(Self {
+            connector,
+            settings,
+            server,
+            sent: Vec::new(),
+            written: BTreeMap::new(),
+            alike: BTreeMap::new(),
+            unseen: 0,
+            failure: None,
+        })
     }
 
     /// Where the endpoint sends its clients.
@@ -97,13 +117,19 @@ impl<'a> DryRun<'a> {
 
     fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
+            write.tables.iter().for_each(|table| *self.written.entry(table.clone()).or_default() += write.rows);
+            let alike = self.alike.entry(write.tables.clone()).or_default();
+            *alike += 1;
+            if *alike > ALIKE {
+                continue;
+            }
             let Some(sql) = write.sql.clone() else {
                 self.unseen += 1;
                 continue;
             };
             let mut session = self.sent.last().map(|last| last.session.clone()).unwrap_or_default();
             session.database = Some(write.database.clone()).filter(|name| !name.is_empty());
-            self.sent.push(Sent { sql, session, id: None });
+            self.sent.push(Sent { sql, session, id: None, written: BTreeMap::new() });
         }
     }
 
@@ -127,12 +153,8 @@ impl<'a> DryRun<'a> {
             return repeated(place);
         }
         let mut backend = change.backend.lock().await;
-        let mut reply = backend.ask(sql).await.map_err(gone)?;
-        // The parent rows may be in a table that was too large to be copied. The plan asks the real ones.
-        if !change.of_rows && reply.error.as_ref().is_some_and(|error| error.code == server_error::NO_REFERENCED_ROW_2)
-        {
-            reply = backend.ask(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}")).await.map_err(gone)?;
-        }
+        let reply = backend.ask(sql).await.map_err(gone)?;
+        let reply = backend.without_parents(sql, reply).await.map_err(gone)?;
         match verdict {
             Verdict::DoneIfRefused(place) if reply.error.is_some() => return repeated(place),
             _ if reply.error.is_some() => return Ok(reply),
@@ -140,7 +162,8 @@ impl<'a> DryRun<'a> {
             verdict => endpoint.replay().ran(home, verdict),
         }
         let id = (!change.of_rows).then(|| statement_id(home, sql, change.dialect));
-        self.sent.push(Sent { sql: sql.to_owned(), session, id });
+        self.sent.push(Sent { sql: sql.to_owned(), session, id, written: self.written.clone() });
+        self.alike.clear();
         Ok(reply)
     }
 
@@ -149,7 +172,7 @@ impl<'a> DryRun<'a> {
     /// # Errors
     /// When the copy has failed, or too little of the cluster can be seen.
     pub async fn end(self, terms: &Terms) -> Result<Forecast, Failure> {
-        let Self { connector, settings, server, sent, unseen, failure } = self;
+        let Self { connector, settings, server, sent, unseen, failure, .. } = self;
         failure.map_or(Ok(()), Err)?;
         let mut forecast = Forecast { limits: limits(&server.missing, unseen), ..Forecast::default() };
         drop(server);
@@ -164,7 +187,7 @@ impl<'a> DryRun<'a> {
             let name = text_name(number);
             let statements: Vec<&PlannedStatement> =
                 plan.statements.iter().filter(|one| one.source.file == name && !one.idle).collect();
-            forecast.add(sent, &plan, &statements, terms);
+            forecast.add(sent, &plan, &statements, &planned.losses_alone, terms);
         }
         forecast.not_ready = planner::failure(&planned.findings);
         Ok(forecast)
@@ -189,7 +212,14 @@ fn texts(sent: &[Sent]) -> Vec<Text> {
 
 impl Forecast {
     /// Adds a statement of the tool, for which these stand in the plan.
-    fn add(&mut self, sent: &Sent, plan: &Plan, statements: &[&PlannedStatement], terms: &Terms) {
+    fn add(
+        &mut self,
+        sent: &Sent,
+        plan: &Plan,
+        statements: &[&PlannedStatement],
+        losses: &BTreeMap<usize, Vec<Loss>>,
+        terms: &Terms,
+    ) {
         let time: f64 = statements.iter().filter_map(|one| one.estimate.total_seconds).sum();
         self.seconds += time;
         let shown = one_line(&without_secrets(&sent.sql));
@@ -208,6 +238,20 @@ impl Forecast {
         let mut method = methods.join("+");
         match Question::of(id, &sent.sql, plan, statements.iter().copied()) {
             Some(mut question) => {
+                // The real run plans each statement alone, when the table that an earlier one has made is there.
+                let of_own = statements.iter().filter(|one| one.destroys.is_empty() && one.keeps.is_empty());
+                for loss in
+                    of_own.filter_map(|one| losses.get(&one.index)).flatten().filter(|_| !plan.accepts(DATA_LOSS))
+                {
+                    question.add(DATA_LOSS, loss.to_string());
+                }
+                for rows in statements.iter().filter_map(|one| unweighed_rows(one, &sent.written)) {
+                    let text = format!(
+                        "The tool writes {rows} rows to the table before, which the plan has not weighed. If no method fits the policy \
+                         then, all writes of the cluster wait for this statement."
+                    );
+                    question.add(WRITE_STALL, text);
+                }
                 method = method.replace(Method::Refuse.name(), "IF ACCEPTED");
                 question.conditions.retain(|(code, _)| !terms.for_one(id).any(|answered| answered == code));
                 self.questions.extend(Some(question).filter(|question| !question.conditions.is_empty()));
@@ -221,9 +265,20 @@ impl Forecast {
     }
 }
 
+/// The rows that the tool has written to the table of a statement, where the plan has chosen TOI for a much smaller one.
+fn unweighed_rows(statement: &PlannedStatement, written: &BTreeMap<String, u64>) -> Option<u64> {
+    /// Fewer rows add little to what any statement takes.
+    const MANY: u64 = 1_000;
+    let rows = *written.get(&statement.table()?.table.to_lowercase())?;
+    let works_on_rows = statement.method == Method::Toi && statement.algorithm > Some(Algorithm::Instant);
+    (works_on_rows && rows >= MANY && statement.estimate.rows.unwrap_or(0) < rows / 2).then_some(rows)
+}
+
 fn limits(missing: &[String], unseen: usize) -> Vec<String> {
     let mut limits = vec![
-        format!("Tables of more than {FEW_ROWS} rows were empty. The tool may send other statements on the real rows."),
+        format!(
+            "Only the first {ROWS} rows of each table were copied. The tool may send other statements on all rows."
+        ),
         "The tool had every privilege, and the server was the one installed on this machine.".to_owned(),
     ];
     if unseen > 0 {

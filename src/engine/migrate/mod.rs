@@ -391,7 +391,9 @@ impl<'a> Migration<'a> {
 
     /// Rows that the tool wrote are there to stay.
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
-        let Some(command) = &mut self.command else { return };
+        let Some(command) = &mut self.command else {
+            return writes.iter().for_each(|write| endpoint.replay().note_unrecorded(write));
+        };
         writes.retain(|write| !command.known_writes.contains(write));
         let Some(first) = writes.first() else { return };
         let is_behind = endpoint.replay().is_behind(&first.database);

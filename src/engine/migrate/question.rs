@@ -73,7 +73,7 @@ impl Question {
             Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() };
         for statement in statements {
             for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
-                question.add(DATA_LOSS, format!("This destroys data. {loss}"));
+                question.add(DATA_LOSS, loss.to_string());
             }
             if statement.method != crate::plan::Method::Refuse {
                 continue;

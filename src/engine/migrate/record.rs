@@ -12,7 +12,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::Completed;
+use crate::endpoint::replay::{Completed, run_again};
 use crate::endpoint::{Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;
@@ -127,6 +127,10 @@ impl Earlier {
             }
         }
         append_runs(usize::MAX, completed);
+        // The tool may have taken back what it wrote, such as a flag for maintenance.
+        let after_refusal =
+            self.entries.iter().skip(refusal.unwrap_or(usize::MAX)).flat_map(|entry| entry.writes.iter().flatten());
+        after_refusal.for_each(|write| run_again(completed, &write.tables));
     }
 }
 
@@ -187,10 +191,7 @@ impl History {
                 completed.iter().flat_map(|one| &one.write).flat_map(|write| &write.tables).collect();
             // A restore leaves the same definitions, without the rows.
             let restored = made_after(connector, &database, &written, &last.until).await?;
-            let is_gone = |one: &&mut Completed| {
-                one.write.iter().flat_map(|write| &write.tables).any(|table| restored.contains(table))
-            };
-            completed.iter_mut().filter(is_gone).for_each(|one| one.digest = None);
+            run_again(&mut completed, &restored);
             history.completed.insert(database, completed);
             history.plans.extend(plans);
         }

@@ -67,9 +67,9 @@ pub(super) async fn made_after(
     database: &str,
     tables: &BTreeSet<&String>,
     time: &str,
-) -> Result<BTreeSet<String>, Failure> {
+) -> Result<Vec<String>, Failure> {
     if tables.is_empty() {
-        return Ok(BTreeSet::new());
+        return Ok(Vec::new());
     }
     let home =
         if database.is_empty() { String::new() } else { format!(" AND table_schema = {}", quote_text(database)) };

@@ -1,4 +1,4 @@
-//! The server of a dry run: one node on this machine, with the cluster's definitions and the rows of its small tables.
+//! The server of a dry run: one node on this machine, with the cluster's definitions and the first rows of each table.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +14,10 @@ use crate::sandbox::{Options, Scoped, Shape};
 use crate::sql::Dialect;
 use crate::verify::{Definition, Object, ObjectKind, SYSTEM_DATABASES, Scope};
 
-/// The rows of a table are copied up to this number. A larger one stays empty.
-pub(super) const FEW_ROWS: usize = 1_000;
-/// The same for a table whose name has one of [`VERSION_WORDS`]: some tools keep a row for each migration of ten years.
-const VERSION_ROWS: usize = 100_000;
-const VERSION_WORDS: [&str; 5] = ["changelog", "migration", "schema", "updatelog", "version"];
+/// So many rows of a table are copied, or fewer where they would be more than [`BYTES`]. That holds any version table, and lets a tool
+/// that works row by row show what it sends.
+pub(super) const ROWS: u64 = 10_000;
+const BYTES: u64 = 16 << 20;
 
 /// The settings that decide what a statement does, or that tools ask for.
 const GLOBALS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('character_set_server', 'collation_server', \
@@ -148,12 +147,18 @@ async fn copy_rows(real: &mut Session, copy: &mut Conn, table: &Object) -> Resul
     const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND is_generated = 'NEVER'";
     let columns: Vec<String> = copy.exec(COLUMNS, (&table.database, &table.name)).await.map_err(not_started)?;
     let columns: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
-    let is_of_versions = VERSION_WORDS.iter().any(|word| table.name.to_lowercase().contains(word));
-    let (most, name) = (if is_of_versions { VERSION_ROWS } else { FEW_ROWS }, table.quoted());
+    let name = table.quoted();
+    let size = format!(
+        "SELECT avg_row_length FROM information_schema.tables WHERE table_schema = {} AND table_name = {}",
+        quote_text(&table.database),
+        quote_text(&table.name)
+    );
+    let row_bytes = real.query(&size).await?.scalar::<Option<u64>>()?.flatten().unwrap_or(0);
+    let most = (BYTES / row_bytes.max(1)).clamp(1, ROWS);
     let literal =
         |column: &String| format!("IF({column} IS NULL, 'NULL', CONCAT('x', QUOTE(HEX(CAST({column} AS BINARY)))))");
     let sql = format!(
-        "SELECT CONCAT_WS(',', {}) FROM {name} WHERE NOT EXISTS (SELECT 1 FROM (SELECT 1 FROM {name} LIMIT 1 OFFSET {most}) more)",
+        "SELECT CONCAT_WS(',', {}) FROM {name} LIMIT {most}",
         columns.iter().map(literal).collect::<Vec<_>>().join(", ")
     );
     let rows = match real.query(&sql).await {
@@ -163,7 +168,7 @@ async fn copy_rows(real: &mut Session, copy: &mut Conn, table: &Object) -> Resul
     };
     let rows: Vec<String> = rows.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
     copy.query_drop("SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'").await.map_err(not_started)?;
-    for some in rows.chunks(20) {
+    for some in rows.chunks((most / 20).max(1) as usize) {
         let insert = format!("INSERT IGNORE INTO {name} ({}) VALUES ({})", columns.join(", "), some.join("), ("));
         copy.query_drop(insert).await.map_err(not_started)?;
     }

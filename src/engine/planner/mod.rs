@@ -28,6 +28,7 @@ pub(super) use row_checks::samples;
 pub(super) use row_count::looks_at_few;
 pub(crate) use writer::find_writer;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stages::Planning;
@@ -35,6 +36,7 @@ use tables::KnownTables;
 
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::ddl::Loss;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
@@ -97,6 +99,8 @@ pub struct Planned {
     pub plan: Plan,
     /// What the checks of the plan's stage say.
     pub findings: Vec<Finding>,
+    /// What each statement would destroy if it were planned alone, by its number. The plan leaves out what it has made itself.
+    pub losses_alone: BTreeMap<usize, Vec<Loss>>,
 }
 
 /// What the user wishes of a plan.
@@ -178,10 +182,11 @@ async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Reh
     let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
     planning.find_users(&mut tables, &mut analyses, &mut obstacles).await;
     planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
+    let losses_alone = analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
     let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
     planning.order_and_seal(&tables, &mut plan).await;
     let findings = planning.preflight(tables, &plan).await?;
-    Ok(Planned { plan, findings })
+    Ok(Planned { plan, findings, losses_alone })
 }
 
 /// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.

@@ -14,6 +14,7 @@ pub fn tests() -> Vec<Trial> {
         trial("migrate::restart::after_another_application", after_another_application),
         trial("migrate::restart::after_a_restore_rows_are_written_again", after_a_restore_rows_are_written_again),
         trial("migrate::restart::bound_values_tell_row_changes_apart", bound_values_tell_row_changes_apart),
+        trial("migrate::restart::what_the_tool_took_back_runs_again", what_the_tool_took_back_runs_again),
         trial("migrate::restart::refused_at_each_statement", || at_each_statement("ALTER TABLE nosuch ADD a INT;")),
         trial("migrate::restart::killed_at_each_statement", || at_each_statement("\\! kill -9 $SCHEMA_PID $PPID")),
     ]
@@ -73,6 +74,25 @@ async fn after_a_restore_rows_are_written_again() -> Result<(), Error> {
     restore().await?;
     follow_next(&refused.stderr).expect_code(0);
     assert_eq!(sandbox.nodes()[0].value("select count(*) from restored.t").await?.as_deref(), Some("1"));
+    Ok(())
+}
+
+async fn what_the_tool_took_back_runs_again() -> Result<(), Error> {
+    const TOOL: &str = r#"
+        db() { mariadb --defaults-file="$0" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" -N flagged -e "$1"; }
+        db 'update site set maintenance = 1; alter table site drop old; select maintenance from site'
+        code=$?
+        db 'update site set maintenance = 0'
+        exit $code
+    "#;
+    let sandbox = shared().await;
+    database(&sandbox, "flagged").await;
+    let made = "create table site (id int primary key, maintenance int, old int); insert into site values (1, 0, 0)";
+    sandbox.nodes()[0].execute_in("flagged", made).await?;
+    let mut tool = Command::new("/bin/sh");
+    tool.args(["-c", TOOL]).arg(sandbox.app_cnf());
+    let refused = start(&sandbox, &[], &tool).expect_code(1);
+    assert_eq!(follow_next(&refused.stderr).expect_code(0).stdout, "1\n");
     Ok(())
 }
 

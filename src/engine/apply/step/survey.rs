@@ -59,7 +59,10 @@ impl Surveyor {
         };
         // What another node has done in a moment, such as the journal's own tables, is done here in a moment.
         let soon = Instant::now() + LEVEL_WITHIN;
-        let applying = |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied);
+        let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
+        // And a session shows its statement a moment longer than it takes to answer it.
+        let applying =
+            |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied || is_toi && state.method.sent());
         while looks.iter().flatten().any(applying) && Instant::now() < soon {
             sleep(POLL).await;
             looks = look_at_nodes(cx, &objects).await;
