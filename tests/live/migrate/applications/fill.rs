@@ -48,8 +48,8 @@ struct Tables<'a> {
     main: &'a [&'a str],
 }
 
-/// Fills each empty table.
-pub async fn fill(node: &Node, main: &[&str]) -> Result<(), Trouble> {
+/// Fills the main tables, and the `others` that are empty.
+pub async fn fill(node: &Node, main: &[&str], others: bool) -> Result<(), Trouble> {
     let mut conn = session(node).await?;
     // Parents may come after their children, or be the same table.
     conn.query_drop(format!("USE {DATABASE}; SET foreign_key_checks = 0")).await?;
@@ -61,6 +61,9 @@ pub async fn fill(node: &Node, main: &[&str]) -> Result<(), Trouble> {
     columns.dedup_by(|one, other| (&one.table, &one.name) == (&other.table, &other.name));
     let tables = Tables { columns, main };
     for columns in tables.columns.chunk_by(|one, other| one.table == other.table) {
+        if !others && !main.contains(&columns[0].table.as_str()) {
+            continue;
+        }
         let table = quote_name(&columns[0].table);
         // What has rows is the application's own record of its version.
         if conn.query_first::<u8, _>(format!("SELECT 1 FROM {table} LIMIT 1")).await?.is_some() {

@@ -5,6 +5,7 @@
 //! The tests install the applications; nothing of theirs is kept here.
 
 mod fill;
+mod large;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,12 +27,14 @@ pub fn tests() -> Vec<Trial> {
     let test = |name: &str, application: fn() -> Application| {
         trial(&format!("migrate::applications::{name}"), move || ends_as_on_a_plain_server(application()))
     };
-    vec![
+    let mut tests = vec![
         test("roundcube", roundcube),
         test("icinga_db", icinga_db),
         test("keystone", keystone),
         test("placement", placement),
-    ]
+    ];
+    tests.extend(large::tests());
+    tests
 }
 
 struct Application {
@@ -214,7 +217,7 @@ async fn ends_as_on_a_plain_server(application: Application) -> Result<(), Troub
     let tables = old.as_statements(plain).await?;
     for node in [plain, &cluster.nodes()[0]] {
         load(node, &tables).await?;
-        fill::fill(node, main).await?;
+        fill::fill(node, main, true).await?;
         mariadb(node, adjust).await?.expect_code(0);
     }
     upgrade.run_directly(plain).await?;
