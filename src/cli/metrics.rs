@@ -1,6 +1,6 @@
 //! `--metrics`: a file for node_exporter's textfile collector, rewritten while a run goes on.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -25,6 +25,18 @@ pub(super) struct MetricsArg {
 /// Writes the file until the command ends.
 pub(super) struct Metrics(Option<(Sender<u8>, JoinHandle<()>)>);
 
+/// Sees that the collector would read a file of this name.
+///
+/// # Errors
+/// When it would not (exit 2).
+pub(super) fn check_name(file: &Path) -> Result<(), Failure> {
+    if file.extension().is_none_or(|ending| ending != "prom") {
+        let text = format!("--metrics {}: node_exporter reads only files that end in .prom.", file.display());
+        return Err(Failure::usage(text));
+    }
+    Ok(())
+}
+
 impl MetricsArg {
     /// Writes the file for the first time, so that one that cannot be written is reported before anything is changed.
     ///
@@ -32,10 +44,7 @@ impl MetricsArg {
     /// When it cannot be written, or nobody would read it (exit 2).
     pub(super) fn start(&self, global: &Global) -> Result<Metrics, Failure> {
         let Some(file) = self.metrics.clone() else { return Ok(Metrics(None)) };
-        if file.extension().is_none_or(|ending| ending != "prom") {
-            let text = format!("--metrics {}: node_exporter reads only files that end in .prom.", file.display());
-            return Err(Failure::usage(text));
-        }
+        check_name(&file)?;
         let recorder = global.recorder.clone();
         output::save(&file, text(&recorder.board(), now(), None).as_bytes(), output::Readers::All)?;
         let (end, ended) = channel();

@@ -6,6 +6,7 @@
 mod accounts;
 mod agreement;
 mod client_file;
+mod compare_rows;
 mod connect;
 mod discover;
 mod error;
@@ -26,6 +27,7 @@ mod writers;
 
 pub(crate) use agreement::agreement;
 pub use agreement::{Agreement, catch_up};
+pub(crate) use compare_rows::{Speed, compare_rows};
 pub use connect::Connector;
 pub(crate) use connect::Progress;
 pub(crate) use discover::with_own_names;

@@ -121,6 +121,7 @@ pub(super) struct Policy {
     pub(super) min_serving: Option<usize>,
     pub(super) forbid: Option<Vec<Text>>,
     pub(super) keep_dropped: Option<Text>,
+    pub(super) verify_rows: Option<Text>,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 pub use upgrade::UpgradeEvent;
 
 use crate::run::{Direction, Outcome};
+use crate::verify::rows::RowVerdict;
 
 /// The version of the events' form.
 pub(crate) const EVENT_VERSION: u32 = 1;
@@ -250,6 +251,26 @@ pub enum Event {
         /// How many statements of the pass they hold.
         statements: usize,
     },
+    /// Rows are being compared between the nodes.
+    ComparingRows {
+        /// How many so far.
+        rows: u64,
+        /// In words.
+        text: String,
+    },
+    /// That has ended.
+    RowsCompared {
+        /// The nodes that were compared.
+        nodes: Vec<String>,
+        /// The tables.
+        tables: Vec<String>,
+        /// The answer.
+        verdict: RowVerdict,
+        /// How many rows were compared.
+        rows: u64,
+        /// In words.
+        text: String,
+    },
     /// Something does not hold yet, and is waited for.
     Waiting {
         /// What.
@@ -275,6 +296,9 @@ pub enum Event {
         left: Vec<String>,
         /// Seconds for each part.
         seconds: Seconds,
+        /// The tables whose rows were compared, and are the same on all nodes.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        rows_compared: Vec<String>,
     },
     /// Something that happens only in an upgrade.
     #[serde(untagged)]
@@ -313,6 +337,8 @@ pub struct Seconds {
     pub admit: f64,
     /// Letting them settle.
     pub settle: f64,
+    /// Comparing rows between the nodes.
+    pub verify_rows: f64,
     /// Writing the journal.
     pub journal: f64,
     /// Each node's DDL on its own.

@@ -10,7 +10,7 @@ use super::{
     Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Estimate, Job, Keeps, LateCheck,
     Method, ONE_TRANSACTION, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork,
     Situation, Split, SplitStatement, StatementRole, TRIGGER_FAILS, TableGuards, backfill, copy_seconds, decide,
-    passes, roll_seconds, seconds,
+    passes, roll_seconds, seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
@@ -19,9 +19,12 @@ use crate::ddl::{Moves, Reason};
 pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
+    let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
+    let to_innodb: Vec<usize> = to_innodb.map(|analysis| analysis.index).collect();
     let mut statements: Vec<PlannedStatement> =
         analyses.into_iter().map(|analysis| planned(analysis, situation)).collect();
     backfill::watches(&watching, &mut statements, situation);
+    verify_rows::add(&mut statements, &to_innodb, situation);
     let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
     Plan {
         v: 1,
@@ -143,6 +146,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         late_checks,
         sweeps: Vec::new(),
         watches: Vec::new(),
+        verify_rows: Vec::new(),
         dependents: analysis.dependents,
         rows,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
@@ -448,6 +452,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
         node_seconds: seconds,
         fixed_seconds: seconds.map(|_| job_on(&analysis.job, size).overhead(&situation.rates.costs)),
         typical: is_typical(analysis, size, situation),
+        verify_seconds: None,
     }
 }
 

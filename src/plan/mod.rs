@@ -19,6 +19,7 @@ mod seal;
 mod situation;
 mod title;
 mod types;
+mod verify_rows;
 pub(crate) mod writer;
 
 pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
@@ -55,7 +56,7 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shell_word, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
 pub(crate) use policy::ONE_TRANSACTION;
-pub use policy::{AfterDrainTimeout, Policy, Strategy};
+pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;

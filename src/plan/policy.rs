@@ -20,6 +20,25 @@ pub enum AfterDrainTimeout {
     CloseAll,
 }
 
+/// When a run compares the rows of its tables on all nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum VerifyRows {
+    /// Where its statements could have left them different.
+    #[default]
+    Auto,
+    /// After every change of a table or its rows.
+    Always,
+    /// In no run.
+    Never,
+}
+
+impl VerifyRows {
+    fn is_auto(&self) -> bool {
+        *self == Self::Auto
+    }
+}
+
 /// A way in which a statement can reach the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -85,6 +104,9 @@ pub struct Policy {
     /// holds the statements that keep them, and so does not rest on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dropped: Option<Duration>,
+    /// When a run compares rows.
+    #[serde(default, skip_serializing_if = "VerifyRows::is_auto")]
+    pub verify_rows: VerifyRows,
 }
 
 impl Policy {
@@ -111,6 +133,12 @@ impl Policy {
         ]
         .into_iter()
         .chain(self.move_pools.then(|| ("move_pools", "true".to_owned())))
+        .chain(match self.verify_rows {
+            // Plans that were saved before there was such a key stay fresh.
+            VerifyRows::Auto => None,
+            VerifyRows::Always => Some(("verify_rows", "always".to_owned())),
+            VerifyRows::Never => Some(("verify_rows", "never".to_owned())),
+        })
     }
 
     /// Takes over how nodes are drained. A run that stopped at a drain goes on with the settings that its message advised.
@@ -140,6 +168,7 @@ impl Default for Policy {
             min_serving: 2,
             forbid: Vec::new(),
             keep_dropped: None,
+            verify_rows: VerifyRows::Auto,
         }
     }
 }

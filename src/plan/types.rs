@@ -72,6 +72,9 @@ pub struct Estimate {
     /// `node_seconds` rests on no guess, so the real time shows how fast the servers are.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub typical: bool,
+    /// The part of `total_seconds` in which rows are compared, at the end of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify_seconds: Option<f64>,
 }
 
 /// One statement of a [`Split`].
@@ -317,6 +320,9 @@ pub struct PlannedStatement {
     /// The triggers that watch the writes of clients until it has run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub watches: Vec<Watch>,
+    /// The tables whose rows the run compares on all nodes because of it, after its last statement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub verify_rows: Vec<TableName>,
     /// Views, triggers, routines and events that fail after it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependents: Vec<Dependent>,

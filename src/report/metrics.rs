@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::track::{Board, Stage};
+use crate::verify::rows::{RowComparison, RowVerdict};
 
 /// The file's whole text. `exit_code` is there when the command has ended; `needs_person` when somebody has to do something.
 pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
@@ -48,6 +49,25 @@ pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
         page.gauge("receive_queue_length", "Write sets that wait on the node where most do.", pulse.2 as f64);
         let text = "The part of the last second in which flow control paused writes.";
         page.gauge("flow_control_paused_ratio", text, pulse.3 as f64 / 1e3);
+    }
+    page.0
+}
+
+/// The file's whole text after `schema verify`. `rows` is there when rows were compared.
+pub fn of_verify(rows: Option<&RowComparison>, exit_code: u8, began: f64, now: f64) -> String {
+    let mut page = Page(String::new());
+    page.gauge("verify_exit_code", "0 if the nodes are equal, 1 if they differ, 4 if that is not known.", exit_code);
+    page.gauge("verify_end_time_seconds", "When the comparison ended, in seconds since 1970.", now.round());
+    page.gauge("verify_duration_seconds", "How long it took.", three(now - began));
+    if let Some(rows) = rows {
+        page.gauge("verify_rows_compared", "The rows that were compared.", rows.rows() as f64);
+        let unknown = rows.tables.iter().filter(|table| table.verdict() == RowVerdict::Unknown).count();
+        page.gauge("verify_tables_unknown", "Tables whose rows could not all be compared.", unknown as f64);
+        let different = rows.tables.iter().filter(|table| !table.differences.is_empty());
+        let different: Vec<(String, f64)> = different
+            .map(|table| (format!("{{table=\"{}\"}}", label(&table.table.to_string())), table.differences.len() as f64))
+            .collect();
+        page.family("verify_rows_different", "gauge", "Rows that were found to differ, by table.", &different);
     }
     page.0
 }

@@ -16,6 +16,7 @@ mod tests;
 pub mod track;
 pub mod uses;
 pub mod verify;
+pub mod verify_rows;
 
 pub use fold::fold;
 pub use printable::{json, page};

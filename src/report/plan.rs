@@ -299,6 +299,18 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
 }
 
 fn end(page: &mut String, plan: &Plan, detail: Detail) {
+    let compared = plan.statements.iter().flat_map(|statement| &statement.verify_rows);
+    let compared: Vec<String> = compared.map(ToString::to_string).collect();
+    if !compared.is_empty() && !plan.passes.is_empty() {
+        let time =
+            plan.statements.iter().filter_map(|statement| statement.estimate.verify_seconds).reduce(|a, b| a + b);
+        let time = time.map(|time| format!(": about {} of the total", seconds(time))).unwrap_or_default();
+        let _ = writeln!(
+            page,
+            "At the end the rows of {} are compared on all nodes{time}.",
+            one_line(&compared.join(", "))
+        );
+    }
     match plan.left_out {
         0 => {}
         1 => page.push_str("1 statement of the file belongs to the other way (up or down) and is left out.\n"),

@@ -176,7 +176,7 @@ fn the_events_of_a_run() {
     ] {
         let ending =
             Ending { outcome, text: "Why it ended.".into(), left: vec!["n2 is out of rotation".into()], error: None };
-        lines.push_str(&format!("\n{outcome:?}: {}", answer(&ending, Some(&seconds), PAGE)));
+        lines.push_str(&format!("\n{outcome:?}: {}", answer(&ending, Some(&seconds), &["app.t".to_owned()], PAGE)));
     }
     insta::assert_snapshot!(lines);
 }

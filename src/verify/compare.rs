@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::definition::{Definition, Object, SchemaSnapshot};
 use super::repair;
@@ -51,7 +51,7 @@ pub struct Difference {
 }
 
 /// One statement for one node alone: to be run there in RSU, so that no other node repeats it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repair {
     /// The node.
     pub node: String,

@@ -8,6 +8,7 @@ mod compare;
 mod definition;
 mod leftover;
 mod repair;
+pub mod rows;
 mod scope;
 mod table_options;
 

@@ -57,6 +57,7 @@ mod twin;
 mod upgrade;
 mod uses;
 mod verify;
+mod verify_rows;
 mod ways_back;
 mod workload;
 
@@ -106,6 +107,7 @@ fn areas() -> Vec<Trial> {
         triggers::tests(),
         twin::tests(),
         verify::tests(),
+        verify_rows::tests(),
         ways_back::tests(),
         workload::tests(),
     ];

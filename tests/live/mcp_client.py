@@ -33,6 +33,8 @@ async def main():
             statement = json.loads(planned.content[0].text)["statements"][0]
             assert statement["object"] == "app.t" and statement["method"] == method, statement
 
+        rows = await client.call_tool("verify", {"rows": True, "table": ["app.t"]})
+        assert json.loads(rows.content[0].text)["rows"]["verdict"] == "equal", rows
         status, verified = await asyncio.gather(client.call_tool("status", {}), client.call_tool("verify", {}))
         assert json.loads(status.content[0].text)["complete"], text(status)
         assert json.loads(verified.content[0].text)["converged"], text(verified)

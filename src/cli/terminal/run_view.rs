@@ -41,6 +41,8 @@ pub(crate) struct RunView {
     printed: f64,
     /// Where the time went, once a run has reported its end.
     seconds: Option<Seconds>,
+    /// The tables whose rows it has compared.
+    rows_compared: Vec<String>,
 }
 
 impl RunView {
@@ -50,8 +52,19 @@ impl RunView {
         let draws = format == RunFormat::Human && !quiet;
         let live = if draws { Live::start(move || (recorder.board(), now())) } else { None };
         let style = super::screen::of_stderr();
-        let (kept, waited, printed, seconds) = Default::default();
-        Self { recorder: global.recorder.clone(), format, quiet, style, live, kept, waited, printed, seconds }
+        let (kept, waited, printed, seconds, rows_compared) = Default::default();
+        Self {
+            recorder: global.recorder.clone(),
+            format,
+            quiet,
+            style,
+            live,
+            kept,
+            waited,
+            printed,
+            seconds,
+            rows_compared,
+        }
     }
 
     /// The picture goes; what matters of it stays.
@@ -93,7 +106,12 @@ impl RunView {
     pub(crate) fn finish(mut self, ending: &Ending) -> ExitCode {
         self.clear();
         if self.format == RunFormat::Human {
-            output::print_last_word(&answer(ending, self.seconds.as_ref(), super::screen::of_stdout()));
+            output::print_last_word(&answer(
+                ending,
+                self.seconds.as_ref(),
+                &self.rows_compared,
+                super::screen::of_stdout(),
+            ));
         }
         ending.outcome.code()
     }
@@ -120,7 +138,10 @@ impl Listener for RunView {
 impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
         match &event.event {
-            Event::RunFinished { seconds, .. } => self.seconds = Some(seconds.clone()),
+            Event::RunFinished { seconds, rows_compared, .. } => {
+                self.seconds = Some(seconds.clone());
+                self.rows_compared.clone_from(rows_compared);
+            }
             Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, .. } => self.seconds = Some(Seconds::default()),
             _ => {}
         }

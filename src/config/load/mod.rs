@@ -14,7 +14,7 @@ use super::read::read_file;
 use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
-use crate::plan::{AfterDrainTimeout, Policy, Strategy};
+use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 
 /// The configuration file when none is named.
 const DEFAULT_FILE: &str = "schema.toml";
@@ -324,6 +324,18 @@ impl Source<'_> {
                 }
             },
         };
+        let verify_rows = match &policy.verify_rows {
+            None => default.verify_rows,
+            Some(word) => match word.get_ref().as_str() {
+                "auto" => VerifyRows::Auto,
+                "always" => VerifyRows::Always,
+                "never" => VerifyRows::Never,
+                other => {
+                    let why = format!("`verify_rows` is auto, always or never, not `{other}`");
+                    return Err(self.error(word.span(), why));
+                }
+            },
+        };
         let mut forbid = Vec::new();
         for word in policy.forbid.iter().flatten() {
             match Strategy::NAMES.iter().find(|(name, _)| *name == word.get_ref()) {
@@ -349,6 +361,7 @@ impl Source<'_> {
             settle: self.duration("settle", policy.settle.as_ref(), default.settle)?,
             min_serving: policy.min_serving.unwrap_or(default.min_serving),
             forbid,
+            verify_rows,
             keep_dropped: match &policy.keep_dropped {
                 Some(time) => {
                     Some(self.duration("keep_dropped", Some(time), Duration::ZERO)?).filter(|time| !time.is_zero())

@@ -29,7 +29,7 @@ use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, St
 use context::Context;
 use executor::Executor;
 use nodes::Nodes;
-use step::{binlog, write_watch};
+use step::{binlog, verify_rows, write_watch};
 use tool_request::ToolRequest;
 
 /// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
@@ -161,6 +161,8 @@ pub(super) async fn go(
     {
         ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
     }
+    let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
+    cx.seconds.total += cx.seconds.verify_rows;
     let summary = json!({
         "command": command,
         "outcome": ending.outcome,
@@ -169,6 +171,7 @@ pub(super) async fn go(
         "left": ending.left,
         "seconds": cx.seconds,
         "measured": cx.measured,
+        "rows_compared": rows_compared,
     });
     let body = drive::body(machine.state(), &turns.out, cx.gtids);
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
@@ -181,6 +184,7 @@ pub(super) async fn go(
         text: ending.text.clone(),
         left: ending.left.clone(),
         seconds: cx.seconds.clone(),
+        rows_compared,
     };
     cx.report(finished);
     cx.close_sessions().await;

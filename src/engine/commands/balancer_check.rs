@@ -134,7 +134,14 @@ pub(crate) async fn test_drain(
     };
     let summary = json!({ "outcome": outcome, "text": text });
     let exit_code = outcome.code().number();
-    run.reporter.report(Event::RunFinished { outcome, exit_code, text, left: Vec::new(), seconds: Seconds::default() });
+    run.reporter.report(Event::RunFinished {
+        outcome,
+        exit_code,
+        text,
+        left: Vec::new(),
+        seconds: Seconds::default(),
+        rows_compared: Vec::new(),
+    });
     run.stop_sampling().await;
     if let Err(error) = run.writer.finish(state, &summary).await {
         run.reporter.hint(None, format!("The end of the rehearsal is not in the journal. {error}"));

@@ -90,7 +90,14 @@ pub(crate) fn report_refusal(failure: &Failure, sink: &mut dyn EventSink) {
 pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
     let (outcome, exit_code, seconds) = (Outcome::without_run(code), code.number(), Seconds::default());
     report_without_run(
-        Event::RunFinished { outcome, exit_code, text: text.to_owned(), left: Vec::new(), seconds },
+        Event::RunFinished {
+            outcome,
+            exit_code,
+            text: text.to_owned(),
+            left: Vec::new(),
+            seconds,
+            rows_compared: Vec::new(),
+        },
         sink,
     );
 }

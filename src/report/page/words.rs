@@ -4,7 +4,7 @@ use jiff::civil::DateTime;
 
 use super::Story;
 use crate::plan::{Method, Plan, seconds};
-use crate::report::run::{headline, next_step};
+use crate::report::run::{compared, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
 use crate::run::{Outcome, Place, Record, RunKind, RunState};
@@ -51,7 +51,12 @@ pub(super) fn verdict(story: &Story) -> Headline {
         (RunKind::Apply, _, Some(outcome)) => headline(outcome, false),
         _ => "",
     };
-    let sentence = sentence.to_owned();
+    // Earlier versions did not record it.
+    let rows: Option<Vec<String>> = serde_json::from_value(story.summary["rows_compared"].clone()).ok();
+    let sentence = match rows.filter(|_| outcome == Some(Outcome::Done) && !sentence.is_empty()) {
+        Some(rows) => format!("{sentence} {}", compared(&rows)),
+        None => sentence.to_owned(),
+    };
     let text = |key: &str| story.summary[key].as_str().unwrap_or_default();
     let why = if text("text").is_empty() { text("reason") } else { text("text") };
     let why = if class.is_empty() && why.is_empty() && story.state == RunState::Running {

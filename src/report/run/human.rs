@@ -95,6 +95,8 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s")),
         Event::RowsFinished { rows, seconds, .. } => log(format!("{rows} rows changed in {seconds:.2} s")),
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
+        Event::ComparingRows { text, .. } => progress(text.clone()),
+        Event::RowsCompared { text, .. } => log(text.clone()),
         Event::Waiting { text } => log(style.warn(&format!("Waiting. {text}"))),
         // The end has a page of its own, and the plan has shown the checks.
         Event::RunFinished { .. }
@@ -125,6 +127,7 @@ pub(crate) fn matters(event: &Event) -> bool {
             | Event::ToiSent { .. }
             | Event::ToiFinished { .. }
             | Event::RowsFinished { .. }
+            | Event::RowsCompared { .. }
             | Event::Admitted { .. }
             | Event::Retry { .. }
             | Event::Waiting { .. }
@@ -163,8 +166,17 @@ pub(crate) fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)
     }
 }
 
-/// The last word of a run, for stdout.
-pub fn answer(ending: &Ending, seconds: Option<&Seconds>, style: Style) -> String {
+/// What a run that is done has compared between the nodes. `rows` are the tables whose rows it has.
+pub(crate) fn compared(rows: &[String]) -> String {
+    match rows {
+        [] => "Compared on all nodes: definitions.".to_owned(),
+        few if few.len() <= 3 => format!("Compared on all nodes: definitions, and the rows of {}.", few.join(", ")),
+        many => format!("Compared on all nodes: definitions, and the rows of {} tables.", many.len()),
+    }
+}
+
+/// The last word of a run, for stdout. `rows` are the tables whose rows were compared.
+pub fn answer(ending: &Ending, seconds: Option<&Seconds>, rows: &[String], style: Style) -> String {
     let mut page = String::new();
     let headline = headline(ending.outcome, !ending.left.is_empty());
     let headline = match ending.outcome {
@@ -188,10 +200,12 @@ pub fn answer(ending: &Ending, seconds: Option<&Seconds>, style: Style) -> Strin
             ("TOI", seconds.toi),
             ("catching up", seconds.catch_up),
             ("settling", seconds.settle),
+            ("comparing rows", seconds.verify_rows),
         ];
         let parts: Vec<String> =
             parts.iter().filter(|(_, time)| *time >= 0.01).map(|(name, time)| format!("{name} {time:.2} s")).collect();
         let _ = writeln!(page, "  {:.2} s in all: {}", seconds.total, parts.join(", "));
+        let _ = writeln!(page, "  {}", crate::report::one_line(&compared(rows)));
     }
     if let Some((command, does)) = next_step(ending.outcome) {
         let _ = writeln!(page, "  Next: {command}   ({does})");

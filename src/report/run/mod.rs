@@ -8,7 +8,7 @@ mod remaining;
 
 pub use history::history;
 pub use human::{Line, answer, show, words};
-pub(crate) use human::{headline, matters, next_step, one_line};
+pub(crate) use human::{compared, headline, matters, next_step, one_line};
 pub use ndjson::ndjson;
 pub use open::open;
 pub(crate) use remaining::remaining;

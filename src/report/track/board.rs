@@ -296,6 +296,10 @@ impl Board {
                 self.doing = format!("statement {statement} changes rows through {node}");
             }
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
+            Event::ComparingRows { text, .. } => {
+                self.leg_begins(at);
+                self.doing.clone_from(text);
+            }
             Event::RowsFinished { .. } => {
                 if let Some(leg) = self.legs.iter_mut().find(|leg| leg.ended.is_none() && leg.node.is_none()) {
                     leg.ended = Some(at);

@@ -40,8 +40,11 @@ pub(crate) fn legs(plan: &Plan) -> Vec<Leg> {
     for (number, pass) in plan.passes.iter().enumerate() {
         let statements = plan.statements.iter().filter(|statement| pass.statements.contains(&statement.index));
         // A pass has one drain a node, however many statements run in it.
-        let costs = statements.map(|statement| (statement.estimate.node_seconds, statement.estimate.total_seconds));
-        let costs: Vec<(f64, f64)> = costs.map(|(node, total)| (node.unwrap_or(0.0), total.unwrap_or(0.0))).collect();
+        let costs = statements.map(|statement| statement.estimate).map(|estimate| {
+            let own = estimate.total_seconds.unwrap_or(0.0) - estimate.verify_seconds.unwrap_or(0.0);
+            (estimate.node_seconds.unwrap_or(0.0), own)
+        });
+        let costs: Vec<(f64, f64)> = costs.collect();
         let ddl: f64 = costs.iter().map(|(node, _)| node).sum();
         if pass.method == Method::Rsu {
             let around = |(node, total): &(f64, f64)| ((total - (nodes - 1.0) * settle) / nodes - node).max(0.0);
@@ -58,6 +61,10 @@ pub(crate) fn legs(plan: &Plan) -> Vec<Leg> {
             let planned = costs.iter().map(|(_, total)| total).sum();
             legs.push(Leg { pass: number, planned, ..Leg::default() });
         }
+    }
+    let planned: f64 = plan.statements.iter().filter_map(|statement| statement.estimate.verify_seconds).sum();
+    if planned > 0.0 {
+        legs.push(Leg { pass: plan.passes.len(), planned, ..Leg::default() });
     }
     legs
 }

@@ -97,13 +97,19 @@ pub(super) const TOOLS: &[Tool] = &[
     },
     Tool {
         name: "verify",
-        description: "Whether all nodes hold the same schema; each difference, and the DDL that repairs it.",
+        description: "Whether all nodes hold the same schema; each difference, and the DDL that repairs it. With `rows`, also \
+                      whether they hold the same rows: that reads the tables whole, so name them.",
         command: &["verify", "--format=json"],
         omits: &[],
         arguments: &[
             optional("database", "Only these databases.", Into::Options("database")),
             optional("table", "Only these tables, as DB.NAME.", Into::Options("table")),
             optional("users", "Users, roles and their grants too.", Into::Flag("users")),
+            optional(
+                "rows",
+                "Compare the rows too. The answer has keys and columns, but no values.",
+                Into::Flag("rows"),
+            ),
         ],
     },
     Tool {

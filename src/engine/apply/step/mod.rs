@@ -14,4 +14,5 @@ pub(crate) mod rejoin;
 pub(crate) mod survey;
 pub(crate) mod triggers;
 pub(crate) mod turn;
+pub(crate) mod verify_rows;
 pub(crate) mod write_watch;

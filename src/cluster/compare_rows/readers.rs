@@ -1,0 +1,161 @@
+//! One session with each node that is compared, and the same query on all of them.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use super::pace::{Pace, Speed};
+use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
+
+/// What `verify::rows` needs of a session, whatever the node's globals say.
+const PREPARE: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_notes = 0, sql_big_selects = 1, \
+    group_concat_max_len = 16777216, wsrep_dirty_reads = 0; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
+
+/// It fails on a node that is cut off, or cannot catch up.
+const CAUGHT_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
+
+const IDENTITY: &str = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'; SHOW GLOBAL STATUS LIKE 'wsrep_gcomm_uuid'";
+
+/// What one node said.
+pub(super) struct Answer {
+    pub(super) rows: Rows,
+    /// The server has cut or converted something, so the rows prove nothing.
+    pub(super) warned: bool,
+}
+
+pub(super) struct Readers {
+    nodes: Vec<Node>,
+    sessions: Vec<Session>,
+    /// `wsrep_cluster_state_uuid`.
+    pub(super) cluster: String,
+    pub(super) pace: Pace,
+    /// What a query takes that reads nothing.
+    pub(super) round_trip: Duration,
+    /// What the last query took.
+    pub(super) took: Duration,
+    /// How much longer than `query_timeout` a query may take.
+    pub(super) extra_time: Duration,
+}
+
+struct Opened {
+    session: Session,
+    cluster: String,
+    member: String,
+    round_trip: Duration,
+}
+
+async fn open(connector: &Connector, node: &Node) -> Result<Opened, ClusterError> {
+    let mut session = connector.observer(node).await?;
+    session.query_all(&format!("{PREPARE}; {CAUGHT_UP}")).await?;
+    let mut round_trip = Duration::MAX;
+    for _ in 0..3 {
+        let began = Instant::now();
+        session.query(CAUGHT_UP).await?;
+        round_trip = round_trip.min(began.elapsed());
+    }
+    let value = |rows: Rows| rows.first().and_then(|row| row.get::<String>(1).ok()).unwrap_or_default();
+    let [cluster, member] = session.query_sets(IDENTITY).await?.map(value);
+    Ok(Opened { session, cluster, member, round_trip })
+}
+
+impl Readers {
+    /// Sessions with the nodes that can be read; and the others, each with the reason.
+    pub(super) async fn open(connector: &Connector, nodes: &[Node], speed: Speed) -> (Self, Vec<(String, String)>) {
+        let (cluster, round_trip, took, extra_time) = Default::default();
+        let pace = Pace::new(speed);
+        let mut readers = Self { nodes: Vec::new(), sessions: Vec::new(), cluster, pace, round_trip, took, extra_time };
+        let (mut members, mut missing) = (Vec::new(), Vec::new());
+        for (node, opened) in nodes.iter().zip(join_all(nodes.iter().map(|node| open(connector, node))).await) {
+            match opened {
+                Ok(opened) if !opened.member.is_empty() && members.contains(&opened.member) => {
+                    missing.push((
+                        node.name.clone(),
+                        "Its address leads to the same server as another node's.".to_owned(),
+                    ));
+                    opened.session.close().await;
+                }
+                Ok(opened) => {
+                    members.push(opened.member);
+                    readers.nodes.push(node.clone());
+                    readers.sessions.push(opened.session);
+                    readers.cluster = opened.cluster;
+                    readers.round_trip = readers.round_trip.max(opened.round_trip);
+                }
+                Err(error) => missing.push((node.name.clone(), error.to_string())),
+            }
+        }
+        (readers, missing)
+    }
+
+    /// New sessions after an error. Gives the nodes that are lost.
+    pub(super) async fn reopen(&mut self, connector: &Connector) -> Vec<(String, String)> {
+        let (new, missing) = Self::open(connector, &self.nodes, self.pace.speed).await;
+        std::mem::replace(self, new).close().await;
+        missing
+    }
+
+    pub(super) async fn close(self) {
+        join_all(self.sessions.into_iter().map(Session::close)).await;
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.nodes.len()
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| node.name.clone()).collect()
+    }
+
+    /// Statements as they stand, on all nodes.
+    pub(super) async fn each<const N: usize>(&mut self, sql: &str) -> Result<Vec<[Rows; N]>, ClusterError> {
+        join_all(self.sessions.iter_mut().map(|session| session.query_sets(sql))).await.into_iter().collect()
+    }
+
+    /// Rests for as long as the load of the cluster demands.
+    pub(super) async fn rest(&mut self) {
+        self.pace.rest(&mut self.sessions).await;
+    }
+
+    /// A query on all nodes at once. Each first applies what the cluster has committed so far.
+    pub(super) async fn ask(&mut self, sql: &str) -> Result<Vec<Answer>, ClusterError> {
+        let (began, extra_time) = (Instant::now(), self.extra_time);
+        let answers = join_all(self.sessions.iter_mut().map(|session| ask(session, sql, extra_time))).await;
+        self.took = began.elapsed();
+        self.pace.worked(self.took.saturating_sub(self.round_trip));
+        answers.into_iter().collect()
+    }
+
+    /// As [`Readers::ask`], where a warning is an error.
+    pub(super) async fn read(&mut self, sql: &str) -> Result<Vec<Rows>, ClusterError> {
+        let answers = self.ask(sql).await?;
+        answers.into_iter().zip(&self.sessions).map(|(answer, session)| trusted(answer, session)).collect()
+    }
+
+    /// As [`Readers::read`], on one node.
+    pub(super) async fn read_one(&mut self, node: usize, sql: &str) -> Result<Rows, ClusterError> {
+        let (began, session) = (Instant::now(), &mut self.sessions[node]);
+        let answer = ask(session, sql, self.extra_time).await?;
+        self.pace.worked(began.elapsed().saturating_sub(self.round_trip));
+        trusted(answer, session)
+    }
+}
+
+async fn ask(session: &mut Session, sql: &str, extra_time: Duration) -> Result<Answer, ClusterError> {
+    /// The server's own answer to a timeout comes first.
+    const GRACE: Duration = Duration::from_secs(5);
+    let limit = session.login.timeouts.query + extra_time;
+    let seconds = limit.as_secs_f64();
+    let sql = format!(
+        "SET STATEMENT wsrep_sync_wait = 1, max_statement_time = {seconds:.3} FOR {sql}; SELECT @@warning_count"
+    );
+    match <[Rows; 2]>::try_from(session.query_all_within(&sql, limit + GRACE).await?) {
+        Ok([rows, warnings]) => Ok(Answer { rows, warned: warnings.scalar::<u64>()? != Some(0) }),
+        Err(_) => Err(ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() }),
+    }
+}
+
+fn trusted(answer: Answer, session: &Session) -> Result<Rows, ClusterError> {
+    let what = "it has a warning, so a value may have been cut or converted".to_owned();
+    if answer.warned { Err(ClusterError::Shape { node: session.node().to_owned(), what }) } else { Ok(answer.rows) }
+}

@@ -1,0 +1,128 @@
+//! Finds the rows that look different, watches them until that is decided, and records those that are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Scan, describe};
+use crate::cluster::{ClusterError, FromValue, Rows};
+use crate::verify::Repair;
+use crate::verify::rows::{Judgement, Key, Mismatch, RowDifference, Selection, Suspect, repair};
+
+/// A list is cut off at so many rows.
+const LONGEST_LIST: usize = 5_000;
+/// The checksums of one node that are watched together.
+const WATCHED: usize = 2_000;
+/// The rows whose values are fetched together.
+const FETCHED: usize = 25;
+/// The pause between two looks at rows that stand still.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Each node's rows by their keys.
+fn by_key<T: FromValue>(answers: &[Rows], width: usize) -> Result<Vec<BTreeMap<Key, Vec<T>>>, ClusterError> {
+    let of_node = |rows: &Rows| {
+        let each = rows.iter().map(|row| {
+            let key = (0..width).map(|column| row.get(column)).collect::<Result<_, _>>()?;
+            Ok((key, (width..row.width()).map(|column| row.get(column)).collect::<Result<_, ClusterError>>()?))
+        });
+        each.collect()
+    };
+    answers.iter().map(of_node).collect()
+}
+
+/// Lists some rows on all nodes, and makes suspects of those that are not alike. `false` when they have become too many.
+pub(super) async fn list(scan: &mut Scan<'_>, selection: Selection<'_>) -> Result<bool, ClusterError> {
+    scan.readers.rest().await;
+    let answers = scan.readers.read(&scan.shape.rows(selection, LONGEST_LIST)).await?;
+    if answers.iter().any(|rows| rows.iter().count() >= LONGEST_LIST) {
+        return Ok(false);
+    }
+    let nodes = by_key::<String>(&answers, scan.shape.key_width())?;
+    if nodes.iter().zip(&answers).any(|(keys, rows)| keys.len() != rows.iter().count()) {
+        scan.table().not_compared("A unique key does not tell two rows apart.");
+    }
+    let differs = |key: &&Key| nodes.iter().any(|rows| rows.get(*key) != nodes[0].get(*key));
+    let keys: BTreeSet<&Key> = nodes.iter().flat_map(BTreeMap::keys).filter(differs).collect();
+    let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
+    // Numbers are read best in their own order.
+    keys.sort_by_key(|key| key[0].len());
+    scan.suspects.extend(keys);
+    if scan.suspects.len() >= together(scan) {
+        watch(scan).await?;
+    }
+    Ok(true)
+}
+
+fn together(scan: &Scan<'_>) -> usize {
+    if scan.shape.has_key() { (WATCHED / scan.shape.columns.len()).clamp(1, 200) } else { WATCHED / 2 }
+}
+
+/// Decides on every suspect.
+pub(super) async fn watch(scan: &mut Scan<'_>) -> Result<(), ClusterError> {
+    for keys in std::mem::take(&mut scan.suspects).chunks(together(scan)) {
+        if !scan.table().more {
+            let different = different(scan, keys).await?;
+            for some in different.chunks(FETCHED) {
+                record(scan, some).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn different(scan: &mut Scan<'_>, keys: &[Key]) -> Result<Vec<(Key, Mismatch)>, ClusterError> {
+    let mut open: Vec<(Key, Suspect)> = keys.iter().map(|key| (key.clone(), Suspect::default())).collect();
+    let mut different = Vec::new();
+    while !open.is_empty() {
+        if !scan.shape.has_ranges() {
+            scan.readers.rest().await;
+        }
+        let keys: Vec<Key> = open.iter().map(|(key, _)| key.clone()).collect();
+        let answers = scan.readers.read(&scan.shape.states(&keys)).await?;
+        let nodes = by_key::<String>(&answers, scan.shape.key_width())?;
+        let mut are_written = false;
+        for (key, mut suspect) in std::mem::take(&mut open) {
+            match suspect.see(&nodes.iter().map(|rows| rows.get(&key)).collect::<Vec<_>>()) {
+                Judgement::Equal => {}
+                Judgement::Different(mismatch) => different.push((key, mismatch)),
+                Judgement::Unknown => scan.table().not_compared("A row was written too often to be compared."),
+                undecided => {
+                    are_written |= undecided == Judgement::Changing;
+                    open.push((key, suspect));
+                }
+            }
+        }
+        // The more often a hot row is read, the sooner two nodes show the same value.
+        if !are_written && !open.is_empty() {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(different)
+}
+
+async fn record(scan: &mut Scan<'_>, different: &[(Key, Mismatch)]) -> Result<(), ClusterError> {
+    if scan.table().differences.is_empty() {
+        let name = scan.table().table.clone();
+        if describe::has_triggers(scan.readers, &name).await? {
+            scan.table().no_statements = Some("a statement would fire its triggers".to_owned());
+        }
+    }
+    let mut nodes = Vec::new();
+    if scan.comparison.with_values && !scan.table().more {
+        let keys: Vec<Key> = different.iter().map(|(key, _)| key.clone()).collect();
+        let answers = scan.readers.read(&scan.shape.values(&keys)).await?;
+        nodes = by_key::<Option<String>>(&answers, scan.shape.key_width())?;
+    }
+    for (key, mismatch) in different {
+        let values: Vec<_> = nodes.iter().map(|rows| rows.get(key)).collect();
+        let names = &scan.comparison.nodes;
+        let mut difference = RowDifference::of(&scan.shape, key, mismatch, names, &values);
+        match repair(&scan.shape, key, mismatch, &values) {
+            Ok(all) => {
+                difference.repair.extend(all.into_iter().map(|(node, sql)| Repair { node: names[node].clone(), sql }))
+            }
+            Err(why) => drop(scan.table().no_statements.get_or_insert_with(|| why.to_owned())),
+        }
+        scan.comparison.add(scan.number, difference);
+    }
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! Compares rows at the end of a run: before it says "Done", and when it has stopped with a node voted out.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, timeout};
+
+use crate::cluster::{Node, Session, Speed, compare_rows};
+use crate::engine::apply::context::Context;
+use crate::engine::runtime::signals::Signals;
+use crate::event::Event;
+use crate::plan::VerifyRows;
+use crate::report::verify_rows::{not_compared, progress, verdict};
+use crate::run::{Ending, Goal, Outcome, State};
+use crate::sql::TableName;
+use crate::verify::rows::{RowComparison, RowVerdict};
+
+const REPORTED: Duration = Duration::from_secs(1);
+/// How long a node may take to say whether it was voted out. The run has stopped, and somebody waits for its last word.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Compares what the ending calls for, and puts the result into it. Gives the tables that hold the same rows on all nodes.
+pub(crate) async fn at_the_end(
+    cx: &mut Context<'_>,
+    state: &State,
+    ending: &mut Ending,
+    signals: &mut Signals,
+) -> Vec<String> {
+    // `abort` is the way to end a run whose rows stay different.
+    if cx.plan.policy.verify_rows == VerifyRows::Never || state.goal == Goal::Back {
+        return Vec::new();
+    }
+    match ending.outcome {
+        Outcome::Done => return before_done(cx, ending, signals).await,
+        Outcome::Resumable | Outcome::Unknown if state.touched && !signals.heard() => {
+            after_a_vote(cx, state.pass, ending, signals).await;
+        }
+        _ => {}
+    }
+    Vec::new()
+}
+
+async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) -> Vec<String> {
+    let tables: BTreeSet<&TableName> = cx.plan.statements.iter().flat_map(|statement| &statement.verify_rows).collect();
+    if tables.is_empty() {
+        return Vec::new();
+    }
+    let nodes = cx.nodes.all.clone();
+    let comparison = compare(cx, &nodes, tables, signals).await;
+    match comparison.verdict() {
+        RowVerdict::Equal => return comparison.tables.iter().map(|table| table.table.to_string()).collect(),
+        // The change itself is complete and verified. That stays true, and the last line says what is not known.
+        RowVerdict::Unknown => ending.text = format!("Not all rows were compared. {}", open_questions(&comparison)),
+        RowVerdict::Different => {
+            ending.outcome = Outcome::Unknown;
+            ending.text = format!(
+                "Every node holds the new schema. {} Then `schema resume` compares again; `schema abort` ends the run and \
+                 keeps the schema.",
+                differences(&comparison)
+            );
+        }
+    }
+    Vec::new()
+}
+
+/// A node is voted out when it cannot apply a row. Whether the others agree says whether any of them can be its donor.
+async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, signals: &mut Signals) {
+    let is_out = async |node: &Node| {
+        let state = async |session: &mut Session| {
+            let rows = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_local_state_comment'").await?;
+            rows.first().map(|row| row.get::<String>(1)).transpose()
+        };
+        let said = timeout(PATIENCE, cx.nodes.connector.observe(node, state)).await;
+        matches!(said, Ok(Ok(Some(state))) if state.starts_with("Inconsistent"))
+    };
+    let votes = join_all(cx.nodes.all.iter().map(is_out)).await;
+    let with = |out: bool| cx.nodes.all.iter().zip(&votes).filter(move |(_, vote)| **vote == out).map(|(node, _)| node);
+    let out: Vec<&str> = with(true).map(|node| node.name.as_str()).collect();
+    let (out, others): (String, Vec<Node>) = (out.join(", "), with(false).cloned().collect());
+    let plan = cx.plan;
+    let begun = (0..=pass).flat_map(|pass| plan.statements_of(pass));
+    let tables: BTreeSet<&TableName> = begun.flat_map(|statement| &statement.effect.tables).collect();
+    if out.is_empty() || others.len() < 2 || tables.is_empty() {
+        return;
+    }
+    let comparison = compare(cx, &others, tables, signals).await;
+    let found = match comparison.verdict() {
+        RowVerdict::Equal => verdict(&comparison),
+        RowVerdict::Unknown => format!("{} {}", verdict(&comparison), open_questions(&comparison)),
+        RowVerdict::Different => differences(&comparison),
+    };
+    ending.text =
+        format!("{} Node {out} was voted out, so the run's tables were compared on the others. {found}", ending.text);
+}
+
+async fn compare(
+    cx: &mut Context<'_>,
+    nodes: &[Node],
+    tables: BTreeSet<&TableName>,
+    signals: &mut Signals,
+) -> RowComparison {
+    let mut comparison = RowComparison::of(tables.into_iter().cloned(), false, RowComparison::default());
+    let (began, reporter) = (Instant::now(), cx.run.reporter.clone());
+    let mut reported = began;
+    let report = |comparison: &RowComparison| {
+        reporter.report(Event::ComparingRows { rows: comparison.rows(), text: progress(comparison) });
+    };
+    report(&comparison);
+    let mut on_progress = |comparison: &RowComparison| {
+        if reported.elapsed() >= REPORTED {
+            report(comparison);
+            reported = Instant::now();
+        }
+    };
+    if !signals.heard() {
+        tokio::select! {
+            () = compare_rows(&cx.nodes.connector, nodes, Speed::Throttled, &mut comparison, &mut on_progress) => {}
+            () = signals.next() => {}
+        }
+    }
+    cx.seconds.verify_rows = began.elapsed().as_secs_f64();
+    cx.report(Event::RowsCompared {
+        nodes: comparison.nodes.clone(),
+        tables: comparison.tables.iter().map(|table| table.table.to_string()).collect(),
+        verdict: comparison.verdict(),
+        rows: comparison.rows(),
+        text: verdict(&comparison),
+    });
+    comparison
+}
+
+fn open_questions(comparison: &RowComparison) -> String {
+    format!("Not compared: {} `schema verify --rows` compares them.", not_compared(comparison).join(" "))
+}
+
+/// It goes into the journal, so it names no key: that may be a person's name or address.
+fn differences(comparison: &RowComparison) -> String {
+    let tables = comparison.tables.iter().filter(|table| table.verdict() == RowVerdict::Different);
+    let names: Vec<String> = tables.map(|table| table.table.to_string()).collect();
+    format!(
+        "{} `schema verify --rows {}` names them, and says how to repair them.",
+        verdict(comparison),
+        names.join(" ")
+    )
+}

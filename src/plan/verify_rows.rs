@@ -1,0 +1,78 @@
+//! Which tables a run compares row by row before it says "Done", and how long that takes.
+
+use std::collections::BTreeMap;
+
+use super::facts::TableName;
+use super::{Analysis, Method, PlannedStatement, Situation, VerifyRows};
+use crate::ddl::ast::Kind;
+
+/// Clauses after which a row has other columns, or other types in them.
+const CHANGE_COLUMNS: [&str; 8] = [
+    "add_column",
+    "drop_column",
+    "modify_column",
+    "change_column",
+    "convert_charset",
+    "add_system_versioning",
+    "drop_system_versioning",
+    "opaque",
+];
+
+/// A comparison that gives way to clients; see `docs/benchmarks.md`.
+const BYTES_A_SECOND: f64 = 10e6;
+const SECONDS_A_TABLE: f64 = 0.05;
+
+/// Gives each table to the last statement that is a reason to compare it, and adds the time to that statement's. `to_innodb`
+/// are the indexes of the statements for which [`makes_innodb`] holds.
+pub(super) fn add(statements: &mut [PlannedStatement], to_innodb: &[usize], situation: &Situation<'_>) {
+    // By the name that a table has after the statements so far: the statement, and the table's size.
+    let mut wanted: BTreeMap<TableName, (usize, Option<u64>)> = BTreeMap::new();
+    for (at, statement) in statements.iter().enumerate().filter(|(_, statement)| statement.touches_cluster()) {
+        let names = &statement.effect.names;
+        if is_reason(statement, to_innodb.contains(&statement.index), situation.policy.verify_rows) {
+            let bytes = |table: &TableName| situation.sizes.get(table).map_or(Some(0), |facts| facts.data_bytes);
+            wanted.extend(names.iter().map(|table| (table.clone(), (at, bytes(table)))));
+        } else if statement.effect.kind == Kind::DropTable {
+            wanted.retain(|table, _| !names.contains(table));
+        } else if statement.clauses().any(|clause| clause == "rename_table")
+            && let Some((first, _)) = names.iter().find_map(|table| wanted.get(table).copied())
+        {
+            // Any of the names may be its new one. The run passes over those that no table has.
+            for table in names {
+                wanted.entry(table.clone()).or_insert((first, Some(0)));
+            }
+        }
+    }
+    for (table, (at, bytes)) in wanted {
+        let statement = &mut statements[at];
+        statement.verify_rows.push(table);
+        let seconds = SECONDS_A_TABLE + bytes.unwrap_or(0) as f64 / BYTES_A_SECOND;
+        let estimate = &mut statement.estimate;
+        if let Some(total) = &mut estimate.total_seconds {
+            *total += seconds;
+            *estimate.verify_seconds.get_or_insert(0.0) += seconds;
+        }
+    }
+}
+
+/// Whether a statement leaves a table InnoDB that has another engine today. The plan compares such a table, but until the
+/// statement has run each write stays on its node.
+pub(super) fn makes_innodb(analysis: &Analysis, situation: &Situation<'_>) -> bool {
+    let today = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table)?.engine.as_deref());
+    today.is_some_and(|engine| !engine.eq_ignore_ascii_case("InnoDB"))
+        && analysis.after.as_ref().is_some_and(|table| table.is_innodb())
+}
+
+fn is_reason(statement: &PlannedStatement, becomes_innodb: bool, policy: VerifyRows) -> bool {
+    let is_alter = statement.effect.kind == Kind::AlterTable;
+    let crossed = statement.method == Method::Rsu && statement.clauses().any(|clause| CHANGE_COLUMNS.contains(&clause));
+    let of_table = is_alter
+        || statement.method == Method::Rows
+        || matches!(statement.effect.kind, Kind::CreateIndex | Kind::DropIndex | Kind::OptimizeTable);
+    match policy {
+        _ if statement.method == Method::Refuse => false,
+        VerifyRows::Never => false,
+        VerifyRows::Auto => is_alter && (crossed || becomes_innodb),
+        VerifyRows::Always => of_table,
+    }
+}
