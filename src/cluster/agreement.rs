@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{ClusterError, Connector, snapshot_all};
-use crate::verify::{Comparison, Object, ObjectKind, SchemaSnapshot, Scope, compare};
+use super::{ClusterError, Connector, Session, snapshot, snapshot_all};
+use crate::verify::{Comparison, Difference, Object, ObjectKind, SchemaSnapshot, Scope, compare};
 
 /// How long a node may take to catch up before what it shows counts. Longer than any pause that flow control should
 /// make, shorter than a person's patience; a node in RSU or after a long TOI statement differs until it is done.
@@ -34,8 +34,30 @@ pub(crate) async fn agreement(connector: &Connector, scope: &Scope) -> Agreement
         let first: BTreeSet<Object> = comparison.differences.iter().map(|one| one.object.clone()).collect();
         comparison.differences = second.differences;
         comparison.differences.retain(|difference| first.contains(&difference.object));
+        without_time_zones(connector, scope, &mut comparison).await;
     }
     Agreement { snapshots, missing, comparison }
+}
+
+/// A node prints the default of a TIMESTAMP in its own time zone. A table that is the same in UTC does not differ. The others keep
+/// their text, because their repair is run in the node's zone.
+async fn without_time_zones(connector: &Connector, scope: &Scope, comparison: &mut Comparison) {
+    let may_be_zone = |one: &Difference| one.object.kind == ObjectKind::Table && one.diff.contains(" timestamp");
+    if !comparison.differences.iter().any(may_be_zone) {
+        return;
+    }
+    let scope = narrowed(scope, comparison);
+    let in_utc = async |session: &mut Session| {
+        session.query("SET SESSION time_zone = '+00:00'").await?;
+        Ok((session.node().to_owned(), snapshot(session, &scope).await?))
+    };
+    let Ok(snapshots) = connector.observe_all(in_utc).await.into_iter().collect::<Result<Vec<_>, _>>() else { return };
+    let utc = compare(&snapshots);
+    let is_open = |object: &Object| {
+        utc.differences.iter().any(|one| one.object == *object)
+            || utc.unreadable.iter().any(|(_, one, _)| one == object)
+    };
+    comparison.differences.retain(|one| !may_be_zone(one) || is_open(&one.object));
 }
 
 async fn read(connector: &Connector, scope: &Scope) -> (Vec<(String, SchemaSnapshot)>, Vec<(String, ClusterError)>) {

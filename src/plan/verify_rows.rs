@@ -6,14 +6,14 @@ use super::facts::TableName;
 use super::{Analysis, Method, PlannedStatement, Situation, VerifyRows};
 use crate::ddl::ast::Kind;
 
-/// Clauses after which a row has other columns, or other types in them.
-const CHANGE_COLUMNS: [&str; 8] = [
+/// Clauses after which a row has other columns, or other types in them. ADD SYSTEM VERSIONING is not among them: each node
+/// gives the rows a ROW START of its own, whatever the method (10.11.19).
+const CHANGE_COLUMNS: [&str; 7] = [
     "add_column",
     "drop_column",
     "modify_column",
     "change_column",
     "convert_charset",
-    "add_system_versioning",
     "drop_system_versioning",
     "opaque",
 ];

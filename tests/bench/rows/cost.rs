@@ -83,10 +83,9 @@ async fn pt_table_checksum(sandbox: &Sandbox) {
     let (first, options) = (&sandbox.nodes()[0], sandbox.dir().join("pt.cnf"));
     let login = first.opts().unwrap();
     let (user, password, port) = (login.user().unwrap(), login.pass().unwrap(), first.port());
-    std::fs::write(&options, format!("[client]\nuser={user}\npassword={password}\nhost=127.0.0.1\nport={port}\n"))
-        .unwrap();
+    std::fs::write(&options, format!("[client]\nuser={user}\npassword={password}\n")).unwrap();
     let output = Command::new("pt-table-checksum")
-        .arg(format!("F={}", options.display()))
+        .arg(format!("F={},h=127.0.0.1,P={port}", options.display()))
         .args(["--databases=big", "--recursion-method=none", "--no-check-binlog-format", "--no-version-check"])
         .output()
         .unwrap();

@@ -29,8 +29,6 @@ create table history (id int primary key, n int not null, v int) with system ver
 insert into history select seq, seq, 0 from seq_1_to_1200;
 create table by_transaction (id int primary key, n int not null, v int, s bigint unsigned as row start,
     e bigint unsigned as row end, period for system_time (s, e)) with system versioning;
-insert into by_transaction (id, n, v) select seq, seq, 0 from seq_1_to_1200;
-update by_transaction set v = 1 where id < 100;
 create table queue (id int primary key)";
 
 /// The table, its key, and the values of that for each `seq`. The first row has the most awkward one.
@@ -70,8 +68,6 @@ pub struct Plant {
     pub sql: String,
     /// For each row that differs then, the columns that do.
     pub rows: Vec<Vec<&'static str>>,
-    /// Whether statements can repair it.
-    pub repairable: bool,
 }
 
 /// One of each kind.
@@ -80,7 +76,6 @@ pub fn plants() -> Vec<Plant> {
         table,
         sql: sql.to_owned(),
         rows: rows.iter().map(|columns| columns.to_vec()).collect(),
-        repairable: !matches!(table, "blobs" | "history" | "by_transaction"),
     };
     let columns: &[(&str, &[&str])] = &[
         ("blank = null", &["blank"]),
@@ -164,6 +159,11 @@ pub async fn prepare(sandbox: &Sandbox) {
         conn.query_drop(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
     }
     conn.disconnect().await.unwrap();
+    // INSERT .. SELECT into such a table stays on its node (10.11.19).
+    let fill = "insert into by_transaction (id, n, v) select seq, seq, 0 from seq_1_to_1200; update by_transaction set v = 1 where id < 9";
+    for node in sandbox.nodes() {
+        on_one_node(node, "rows", fill).await;
+    }
 }
 
 /// Runs statements outside replication, once the node has applied what the others did.

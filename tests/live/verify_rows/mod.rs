@@ -83,8 +83,9 @@ async fn every_type_and_key() -> Result<(), Error> {
             conn.query_drop(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
         }
     }
+    let by_state_transfer = ["blobs", "history", "by_transaction"];
     let mut left = reported(&answer(&sandbox, &[], 1));
-    for (number, plant) in plants.iter().enumerate().filter(|(_, plant)| !plant.repairable) {
+    for (number, plant) in plants.iter().enumerate().filter(|(_, plant)| by_state_transfer.contains(&plant.table)) {
         assert!(take(&mut left, &plant.expected(&nodes[number % 3], number)), "{plant:?}");
     }
     assert_eq!(left, [] as [Value; 0]);
@@ -113,7 +114,7 @@ async fn advice() -> Result<(), Error> {
         create table many (id int primary key); create table split (id int primary key, v int); insert into split values (1, 1); \
         create table fires (id int primary key); create trigger r after delete on fires for each row delete from split; \
         create table `a``b.c` (`k``` varchar(9) primary key, v varchar(20)); insert into `a``b.c` values ('a', 'right value'); \
-        create sequence s; create view v as select rand() as r";
+        create sequence s increment by 0; create view v as select rand() as r";
     fill(&sandbox, tables).await?;
     let nodes = sandbox.nodes();
     on_one_node(&nodes[1], "d", "insert into many select seq from seq_1_to_8000; update split set v = 2").await;

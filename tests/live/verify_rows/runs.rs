@@ -42,7 +42,7 @@ pub(super) async fn before_done() -> Result<(), Error> {
     on_one_node(&sandbox.nodes()[2], "d", "update t set v = 2 where id = 5").await;
     let cheap = instant("auto", "alter table d.t add c int").expect_code(0);
     assert_eq!(last_line(&cheap.stdout), "Compared on all nodes: definitions.");
-    let stopped = roll("auto", "apply", "alter table d.t add e int; rename table d.t to d.u");
+    let stopped = instant("always", "alter table d.t add e int; rename table d.t to d.u");
     says(&stopped.expect_code(7).stdout, "`schema verify --rows d.u`");
     run("auto", &["resume", "--yes"]).expect_code(7);
     on_one_node(&sandbox.nodes()[2], "d", "update u set v = 1 where id = 5").await;
