@@ -43,7 +43,7 @@ impl Pace {
 
     /// How long one query should work. A client that needs the same processor waits for so long.
     pub(super) fn query_time(&self) -> Duration {
-        Duration::from_millis(if self.busy { 2 } else { 50 })
+        Duration::from_millis(if self.busy { 1 } else { 100 })
     }
 
     pub(super) fn worked(&mut self, time: Duration) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::readers::longest;
 use super::{Scan, suspects};
 use crate::cluster::ClusterError;
 use crate::verify::rows::{Key, Position, Range, Selection};
@@ -15,7 +16,7 @@ const FIRST_BYTES: u64 = 256 << 10;
 /// How many rows the next range gets.
 struct Size {
     rows: u64,
-    /// Fewer would not be faster: the time goes into the round trip then.
+    /// A node that is short of processor time is slow with any number.
     least: u64,
     most: u64,
 }
@@ -35,12 +36,13 @@ struct Look {
     overflows: bool,
     /// The node that has most rows in it, and how many.
     fullest: (usize, u64),
+    took: Duration,
 }
 
 /// `row_bytes` is the length of a row by the statistics.
 pub(super) async fn compare(scan: &mut Scan<'_>, row_bytes: u64) -> Result<(), ClusterError> {
     let first = (FIRST_BYTES / row_bytes.max(1)).clamp(1, 1_000);
-    let mut size = Size { rows: first, least: first, most: MOST_ROWS };
+    let mut size = Size { rows: first, least: first.div_ceil(4), most: MOST_ROWS };
     let mut after = match &scan.table().position {
         Position::After { key, .. } => Some(key.clone()),
         _ => None,
@@ -65,7 +67,8 @@ pub(super) async fn compare(scan: &mut Scan<'_>, row_bytes: u64) -> Result<(), C
         if first_look.overflows {
             size.most = (first_look.fullest.1 / 2).clamp(1, size.most);
         }
-        size.follow(scan.readers.took, scan.readers.pace.query_time() + 2 * scan.readers.round_trip);
+        // Far from the nodes, a shorter query would only add round trips.
+        size.follow(first_look.took, scan.readers.pace.query_time().max(scan.readers.round_trip));
         narrow(scan, range.clone(), first_look).await?;
         suspects::watch(scan).await?;
         scan.table().rows += first_look.fullest.1;
@@ -112,7 +115,7 @@ async fn look(scan: &mut Scan<'_>, range: &Range) -> Result<Look, ClusterError> 
     let overflows = answers.iter().any(|answer| answer.warned);
     let equal = !overflows && sums.len() == answers.len() && sums.iter().all(|sum| *sum == sums[0]);
     let fullest = sums.iter().map(|(rows, _)| *rows).enumerate().max_by_key(|(_, rows)| *rows).unwrap_or_default();
-    Ok(Look { equal, overflows, fullest })
+    Ok(Look { equal, overflows, fullest, took: longest(&answers) })
 }
 
 /// Makes suspects of the rows that keep a range from being equal.

@@ -22,6 +22,8 @@ pub(super) struct Answer {
     pub(super) rows: Rows,
     /// The server has cut or converted something, so the rows prove nothing.
     pub(super) warned: bool,
+    /// By the node's clock, so without the network and without the time in which it caught up.
+    took: Duration,
 }
 
 pub(super) struct Readers {
@@ -32,8 +34,6 @@ pub(super) struct Readers {
     pub(super) pace: Pace,
     /// What a query takes that reads nothing.
     pub(super) round_trip: Duration,
-    /// What the last query took.
-    pub(super) took: Duration,
     /// How much longer than `query_timeout` a query may take.
     pub(super) extra_time: Duration,
 }
@@ -62,9 +62,9 @@ async fn open(connector: &Connector, node: &Node) -> Result<Opened, ClusterError
 impl Readers {
     /// Sessions with the nodes that can be read; and the others, each with the reason.
     pub(super) async fn open(connector: &Connector, nodes: &[Node], speed: Speed) -> (Self, Vec<(String, String)>) {
-        let (cluster, round_trip, took, extra_time) = Default::default();
+        let (cluster, round_trip, extra_time) = Default::default();
         let pace = Pace::new(speed);
-        let mut readers = Self { nodes: Vec::new(), sessions: Vec::new(), cluster, pace, round_trip, took, extra_time };
+        let mut readers = Self { nodes: Vec::new(), sessions: Vec::new(), cluster, pace, round_trip, extra_time };
         let (mut members, mut missing) = (Vec::new(), Vec::new());
         for (node, opened) in nodes.iter().zip(join_all(nodes.iter().map(|node| open(connector, node))).await) {
             match opened {
@@ -119,11 +119,11 @@ impl Readers {
 
     /// A query on all nodes at once. Each first applies what the cluster has committed so far.
     pub(super) async fn ask(&mut self, sql: &str) -> Result<Vec<Answer>, ClusterError> {
-        let (began, extra_time) = (Instant::now(), self.extra_time);
+        let extra_time = self.extra_time;
         let answers = join_all(self.sessions.iter_mut().map(|session| ask(session, sql, extra_time))).await;
-        self.took = began.elapsed();
-        self.pace.worked(self.took.saturating_sub(self.round_trip));
-        answers.into_iter().collect()
+        let answers: Vec<Answer> = answers.into_iter().collect::<Result<_, _>>()?;
+        self.pace.worked(longest(&answers));
+        Ok(answers)
     }
 
     /// As [`Readers::ask`], where a warning is an error.
@@ -134,25 +134,33 @@ impl Readers {
 
     /// As [`Readers::read`], on one node.
     pub(super) async fn read_one(&mut self, node: usize, sql: &str) -> Result<Rows, ClusterError> {
-        let (began, session) = (Instant::now(), &mut self.sessions[node]);
+        let session = &mut self.sessions[node];
         let answer = ask(session, sql, self.extra_time).await?;
-        self.pace.worked(began.elapsed().saturating_sub(self.round_trip));
+        self.pace.worked(answer.took);
         trusted(answer, session)
     }
+}
+
+/// How long the slowest node worked.
+pub(super) fn longest(answers: &[Answer]) -> Duration {
+    answers.iter().map(|answer| answer.took).max().unwrap_or_default()
 }
 
 async fn ask(session: &mut Session, sql: &str, extra_time: Duration) -> Result<Answer, ClusterError> {
     /// The server's own answer to a timeout comes first.
     const GRACE: Duration = Duration::from_secs(5);
     let limit = session.login.timeouts.query + extra_time;
-    let seconds = limit.as_secs_f64();
     let sql = format!(
-        "SET STATEMENT wsrep_sync_wait = 1, max_statement_time = {seconds:.3} FOR {sql}; SELECT @@warning_count"
+        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT UNIX_TIMESTAMP(SYSDATE(6)); \
+         SET STATEMENT max_statement_time = {:.3} FOR {sql}; SELECT UNIX_TIMESTAMP(NOW(6)), @@warning_count",
+        limit.as_secs_f64()
     );
-    match <[Rows; 2]>::try_from(session.query_all_within(&sql, limit + GRACE).await?) {
-        Ok([rows, warnings]) => Ok(Answer { rows, warned: warnings.scalar::<u64>()? != Some(0) }),
-        Err(_) => Err(ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() }),
-    }
+    let sets = session.query_all_within(&sql, limit + GRACE).await?;
+    let short = || ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() };
+    let [before, rows, after] = <[Rows; 3]>::try_from(sets).map_err(|_| short())?;
+    let (before, after) = before.first().zip(after.first()).ok_or_else(short)?;
+    let took = Duration::try_from_secs_f64(after.get::<f64>(0)? - before.get::<f64>(0)?).unwrap_or_default();
+    Ok(Answer { rows, warned: after.get::<u64>(1)? > 0, took })
 }
 
 fn trusted(answer: Answer, session: &Session) -> Result<Rows, ClusterError> {

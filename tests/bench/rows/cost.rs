@@ -47,7 +47,7 @@ async fn times(sandbox: &Sandbox) {
     let (mut seconds, mut memory) = ([const { Vec::new() }; 3], 0);
     for _ in 0..ROUNDS {
         let began = Instant::now();
-        memory = memory.max(peak_memory(verify(sandbox).arg("big")));
+        memory = memory.max(peak_memory(verify(sandbox).args(["--rows", "big"])));
         seconds[0].push(began.elapsed().as_secs_f64());
         let began = Instant::now();
         join_all(sandbox.nodes().iter().map(async |node| node.execute("checksum table big.t").await.unwrap())).await;
@@ -60,7 +60,8 @@ async fn times(sandbox: &Sandbox) {
         all.sort_by(f64::total_cmp);
         println!("  {name:22} {:6.2} s ({:.2} to {:.2})", all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
     }
-    println!("  memory of schema       {:6.1} MB", memory as f64 / 1e3);
+    let without = peak_memory(verify(sandbox).arg("big"));
+    println!("  memory of schema       {:6.1} MB; without --rows {:.1} MB", memory as f64 / 1e3, without as f64 / 1e3);
 }
 
 /// Runs a command that must succeed, and gives its largest resident size in kB.
@@ -74,7 +75,7 @@ fn peak_memory(command: &mut Command) -> u64 {
             assert!(ended.success(), "{ended}");
             return peak;
         }
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::sleep(Duration::from_millis(2));
     }
 }
 
@@ -109,7 +110,8 @@ async fn clients(sandbox: &Sandbox) {
     tokio::time::sleep(Duration::from_secs(2)).await;
     for _ in 0..ROUNDS {
         let idle = watch().await;
-        let mut child = verify(sandbox).args(["big", "--format", "json"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child =
+            verify(sandbox).args(["--rows", "big", "--format", "json"]).stdout(Stdio::piped()).spawn().unwrap();
         let busy = watch().await;
         assert!(child.try_wait().unwrap().is_none(), "the table is too small to measure clients");
         kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();

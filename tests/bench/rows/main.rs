@@ -60,10 +60,10 @@ fn main() {
     }
 }
 
-/// `schema verify --rows` on a sandbox.
+/// `schema verify` on a sandbox.
 fn verify(sandbox: &Sandbox) -> Command {
     let binary = std::env::var_os("SCHEMA_TEST_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_schema").into());
     let mut command = Command::new(binary);
-    command.arg("--config").arg(sandbox.schema_toml()).args(["--quiet", "verify", "--rows"]);
+    command.arg("--config").arg(sandbox.schema_toml()).args(["--quiet", "verify"]);
     command
 }

@@ -11,7 +11,7 @@ use crate::verify;
 const WRITTEN: [&str; 5] = ["rows.types", "rows.parts", "rows.queue", "rows.keyless", "rows.history"];
 
 fn answer(sandbox: &Sandbox, names: &[&str]) -> (i32, Value) {
-    let output = verify(sandbox).args(names).args(["--format", "json", "--full-speed"]).output().unwrap();
+    let output = verify(sandbox).args(names).args(["--rows", "--format", "json", "--full-speed"]).output().unwrap();
     let answer = serde_json::from_slice(&output.stdout);
     (output.status.code().unwrap(), answer.unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr))))
 }
