@@ -11,7 +11,7 @@ use crate::verify::rows::{Judgement, Key, Mismatch, RowDifference, Selection, Su
 /// A list is cut off at so many rows.
 const LONGEST_LIST: usize = 5_000;
 /// The checksums of one node that are watched together.
-const WATCHED: usize = 2_000;
+const WATCHED: usize = 8_000;
 /// The rows whose values are fetched together.
 const FETCHED: usize = 25;
 /// The pause between two looks at rows that stand still.
@@ -45,6 +45,9 @@ pub(super) async fn list(scan: &mut Scan<'_>, selection: Selection<'_>) -> Resul
     let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
     // Numbers are read best in their own order.
     keys.sort_by_key(|key| key[0].len());
+    if scan.shape.has_key() && !can_be_found(scan, selection, keys.clone()).await? {
+        scan.table().not_compared("A row looks different, and cannot be found again by its key.");
+    }
     scan.suspects.extend(keys);
     if scan.suspects.len() >= together(scan) {
         watch(scan).await?;
@@ -52,8 +55,34 @@ pub(super) async fn list(scan: &mut Scan<'_>, selection: Selection<'_>) -> Resul
     Ok(true)
 }
 
+/// A row that its key does not find would pass for deleted: the key may be too long to be fetched. It was deleted only if the
+/// list no longer has it either.
+async fn can_be_found(scan: &mut Scan<'_>, list: Selection<'_>, mut lost: Vec<Key>) -> Result<bool, ClusterError> {
+    /// A row may be inserted and deleted again and again.
+    const TRIES: usize = 40;
+    for _ in 0..TRIES {
+        if !lost.is_empty() {
+            let found = keys_of(scan, Selection::Keys(&lost)).await?;
+            lost.retain(|key| !found.contains(key));
+        }
+        if lost.is_empty() {
+            return Ok(true);
+        }
+        let listed = keys_of(scan, list).await?;
+        lost.retain(|key| listed.contains(key));
+    }
+    Ok(lost.is_empty())
+}
+
+/// The keys that any node has there.
+async fn keys_of(scan: &mut Scan<'_>, selection: Selection<'_>) -> Result<BTreeSet<Key>, ClusterError> {
+    scan.readers.rest().await;
+    let answers = scan.readers.read(&scan.shape.rows(selection, LONGEST_LIST)).await?;
+    Ok(by_key::<String>(&answers, scan.shape.key_width())?.into_iter().flat_map(BTreeMap::into_keys).collect())
+}
+
 fn together(scan: &Scan<'_>) -> usize {
-    if scan.shape.has_key() { (WATCHED / scan.shape.columns.len()).clamp(1, 200) } else { WATCHED / 2 }
+    if scan.shape.has_key() { (WATCHED / scan.shape.columns.len()).clamp(1, 200) } else { 1_000 }
 }
 
 /// Decides on every suspect.

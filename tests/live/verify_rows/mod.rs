@@ -193,6 +193,11 @@ async fn not_compared() -> Result<(), Error> {
     nodes[0].execute("drop user no_rows").await?;
     says(&denied.expect_code(4).stdout, "not compared: d.t");
 
+    let long = "create table other.long_key (k text not null unique, v int) select repeat('k', 20000) as k, 1 as v";
+    nodes[0].execute(long).await?;
+    on_one_node(&nodes[2], "other", "update long_key set v = 2").await;
+    says(&answer(&sandbox, &["other"], 4)["rows"]["not_compared"].to_string(), "cannot be found again by its key");
+
     on_one_node(&nodes[2], "d", "alter table t add column w int; update t set v = 2").await;
     let partly = answer(&sandbox, &["d"], 1);
     assert_eq!(partly["differences"][1]["columns"], json!(["v"]));

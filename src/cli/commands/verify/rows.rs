@@ -69,7 +69,7 @@ impl RowArgs {
             }
         };
         if comparison.rows() > 0 {
-            note(&format!("The checkpoint has {}.", progress(&comparison)));
+            note(&format!("Going on from the checkpoint: {}.", progress(&comparison)));
         }
         let (mut reported, mut saved) = (Instant::now(), Instant::now());
         let mut on_progress = |comparison: &RowComparison| {
