@@ -494,6 +494,7 @@ pub fn healthy(name: &str) -> NodeObservation {
         account: "'schema'@'%'".to_owned(),
         privileges: Ok(["PROCESS".to_owned(), "SUPER".to_owned()].into()),
         grants: vec![Grant::read("GRANT ALTER ON `app`.* TO `schema`@`%`").unwrap()],
+        round_trip: std::time::Duration::ZERO,
     };
     NodeObservation { node: name.to_owned(), address: format!("{name}:3306"), facts: Ok(facts) }
 }
