@@ -72,7 +72,7 @@ pub(super) async fn after_a_vote() -> Result<(), Error> {
     for line in BufReader::new(child.stdout.take().unwrap()).lines() {
         last = serde_json::from_str(&line.unwrap()).unwrap();
         if last["kind"] == "admitted" && last["node"] == "n1" {
-            sandbox.nodes()[1].execute("update d.t set v = 2 where id = 5").await?;
+            sandbox.nodes()[1].execute("update d.t set v = 2 where id = 5").await.unwrap();
         }
     }
     let code = child.wait().unwrap().code();
