@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
-use super::pool::Pool;
+use super::session::pool::Pool;
 use super::{ClusterError, Session};
 use crate::config::{Node, Settings, Timeouts};
 use crate::server_error;

@@ -16,8 +16,6 @@ pub mod journal;
 pub mod lease;
 mod login;
 mod missing_grant;
-mod pipeline;
-mod pool;
 mod programs;
 mod rows;
 mod session;

@@ -26,14 +26,14 @@ type Shared = Mutex<Option<Vec<Idle>>>;
 
 /// The idle sessions of one command.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pool {
+pub(in crate::cluster) struct Pool {
     idle: Arc<Shared>,
     missing_plugins: MissingPlugins,
 }
 
 /// Where a session goes when it is closed, and what it is set up for.
 #[derive(Clone, Debug)]
-pub(super) struct WayBack {
+pub(in crate::cluster) struct WayBack {
     pool: Weak<Shared>,
     purpose: String,
 }
@@ -43,18 +43,18 @@ fn locked(shared: &Shared) -> MutexGuard<'_, Option<Vec<Idle>>> {
 }
 
 impl Pool {
-    pub(super) fn open(&self) {
+    pub(in crate::cluster) fn open(&self) {
         locked(&self.idle).get_or_insert_default();
     }
 
     /// Ends the idle sessions, and keeps none from now on.
-    pub(super) async fn close(&self) {
+    pub(in crate::cluster) async fn close(&self) {
         let idle = locked(&self.idle).take().unwrap_or_default();
         join_all(idle.into_iter().map(|idle| idle.session.disconnect())).await;
     }
 
     /// A session with that node which is set up for that purpose.
-    pub(super) async fn take(&self, node: &str, purpose: &str) -> Option<Session> {
+    pub(in crate::cluster) async fn take(&self, node: &str, purpose: &str) -> Option<Session> {
         let (found, stale) = {
             let mut all = locked(&self.idle);
             let all = all.as_mut()?;
@@ -67,11 +67,11 @@ impl Pool {
     }
 
     /// What a new session may take over from the others: nothing, unless sessions are kept.
-    pub(super) fn missing_plugins(&self) -> MissingPlugins {
+    pub(in crate::cluster) fn missing_plugins(&self) -> MissingPlugins {
         if locked(&self.idle).is_some() { self.missing_plugins.clone() } else { MissingPlugins::default() }
     }
 
-    pub(super) fn way_back(&self, purpose: &str) -> WayBack {
+    pub(in crate::cluster) fn way_back(&self, purpose: &str) -> WayBack {
         WayBack { pool: Arc::downgrade(&self.idle), purpose: purpose.to_owned() }
     }
 }

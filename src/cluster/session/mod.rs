@@ -1,5 +1,8 @@
 //! One connection to one node.
 
+mod pipeline;
+pub(super) mod pool;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,10 +10,11 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::{Protocol, Queryable};
 use mysql_async::{Conn, Params, QueryResult};
 
+use pipeline::{MissingPlugins, Pipeline, is_read_only};
+use pool::WayBack;
+
 use super::error::server_error;
 use super::login::Login;
-use super::pipeline::{MissingPlugins, Pipeline, is_read_only};
-use super::pool::WayBack;
 use super::{ClusterError, Rows};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
@@ -41,7 +45,7 @@ pub struct Session {
     /// How often a query is sent again after DDL in TOI has ended it. Only an observer does so: it changes no rows.
     pub(super) retries: usize,
     pub(super) login: Arc<Login>,
-    pub(super) pipeline: Pipeline,
+    pipeline: Pipeline,
     pub(super) missing_plugins: MissingPlugins,
     /// Where it is kept after [`Session::close`]. Any statement that may change the session takes this away.
     pub(super) way_back: Option<WayBack>,
@@ -215,7 +219,7 @@ impl Session {
     }
 
     /// Says good-bye to the server, so that it does not count an aborted connection.
-    pub(super) async fn disconnect(mut self) {
+    async fn disconnect(mut self) {
         if let Some(conn) = self.conn.take() {
             // Whether the good-bye arrives makes no difference to anybody.
             let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
@@ -251,7 +255,7 @@ impl Session {
     }
 
     /// Runs statements up to the first error. Returns the results before it, and that error.
-    pub(super) async fn script(&mut self, sql: &str) -> Result<(Vec<Rows>, Option<ClusterError>), ClusterError> {
+    async fn script(&mut self, sql: &str) -> Result<(Vec<Rows>, Option<ClusterError>), ClusterError> {
         self.way_back.take_if(|_| !is_read_only(sql));
         let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
         let limit = Some(self.login.timeouts.query);

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{ClusterError, Rows, Session};
+use super::Session;
+use crate::cluster::{ClusterError, Rows};
 use crate::server_error;
 
 /// The column of the result that stands after each statement's own.
@@ -27,7 +28,7 @@ pub(super) struct Pipeline {
 
 /// Queries on the table of a plugin that is not loaded, by node and text. Their error would end each pipeline.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MissingPlugins(Arc<Mutex<Errors>>);
+pub(in crate::cluster) struct MissingPlugins(Arc<Mutex<Errors>>);
 
 type Errors = BTreeMap<(String, String), (ClusterError, Instant)>;
 
