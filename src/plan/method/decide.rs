@@ -167,16 +167,18 @@ fn toi_verdict(question: &Question) -> Suitability {
         let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
         return Suitability::yes(Reason::new("stall-within-policy", text));
     }
-    // Rounded, the two figures may read the same.
-    let (wait, allowed) = match seconds(worst) == allowed {
-        true => (
-            format!("about {}, at worst {:.0} ms", seconds(stall), (worst * 1e3).floor() + 1.0),
-            format!("{:.0} ms", limit * 1e3),
-        ),
-        false => (wait, allowed),
-    };
+    let (worst, allowed) = told_apart(worst, limit);
+    let wait = format!("about {}, at worst {worst}", seconds(stall));
     let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
     Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
+}
+
+/// A time and the limit that it exceeds, for reading. In milliseconds where rounding would make them the same.
+fn told_apart(time: f64, limit: f64) -> (String, String) {
+    match (seconds(time), seconds(limit)) {
+        (shown, allowed) if shown != allowed => (shown, allowed),
+        _ => (format!("{:.0} ms", (time * 1e3).floor() + 1.0), format!("{:.0} ms", limit * 1e3)),
+    }
 }
 
 fn write_stall(how_long: &str) -> Condition {
@@ -632,5 +634,11 @@ mod tests {
         {
             assert_eq!(seconds(value), expected);
         }
+    }
+
+    #[test]
+    fn a_stall_never_reads_like_the_limit_that_it_exceeds() {
+        assert_eq!(told_apart(0.3204, 0.3), ("321 ms".to_owned(), "300 ms".to_owned()));
+        assert_eq!(told_apart(0.6, 0.3), ("0.6 s".to_owned(), "0.3 s".to_owned()));
     }
 }

@@ -196,4 +196,18 @@ mod tests {
         let rest = |milliseconds| ChunkSize::new().took(Duration::from_millis(milliseconds)).as_millis();
         assert_eq!((rest(5), rest(500)), (10, 60));
     }
+
+    #[test]
+    fn parts_grow_with_the_round_trip_and_stop_at_their_limit() {
+        let size_after_twenty = |round_trip| {
+            let mut pace = ChunkSize::at_distance(Duration::from_millis(round_trip));
+            for _ in 0..20 {
+                pace.took(Duration::from_micros(5 * pace.size()));
+            }
+            pace.size()
+        };
+        assert!(size_after_twenty(0) <= 1_000);
+        assert!((2_000..=5_000).contains(&size_after_twenty(60)), "{}", size_after_twenty(60));
+        assert_eq!(size_after_twenty(600), size_after_twenty(60));
+    }
 }
