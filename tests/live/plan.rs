@@ -501,7 +501,7 @@ async fn what_cannot_be_read_is_told_with_its_place() -> Result<(), Error> {
         assert!(ran.stderr.contains(place), "{place} is not in:\n{}", ran.stderr);
     }
     std::fs::write(&file, "-- nothing\n").unwrap();
-    schema(&sandbox, &["apply", file.to_str().unwrap()]).expect_code(2);
+    schema(&sandbox, &["apply", file.to_str().unwrap()]).expect_code(0);
     let ran = schema(&sandbox, &["apply", "/no/such/file.sql"]).expect_code(2);
     assert!(ran.stderr.contains("/no/such/file.sql"), "{}", ran.stderr);
     Ok(())

@@ -67,7 +67,7 @@ async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 enum Outcome {
-    Ran(Box<Ending>),
+    Ran(Ending),
     /// Nothing was to be run, for this reason.
     Idle(&'static str),
 }
@@ -85,17 +85,16 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     // A file that cannot be read is reported before anybody is asked for a password.
     let wanted = match &args.plan {
         Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
-        None => PlanSource::Planned(args.request.request(true)?),
+        None => PlanSource::Planned(Box::new(args.request.request(true)?)),
     };
-    if matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(&request.texts)) {
+    if matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(request)) {
         return Ok(Outcome::Idle("There are only comments: nothing is to be done."));
     }
     let connector = global.connect(&settings).await?;
     connector.keep_sessions();
     let ended = plan_and_run(wanted, args, &connector, &settings, global, view).await;
     connector.close_kept_sessions().await;
-    Ok(ended?
-        .map_or(Outcome::Idle("This was a dry run: nothing was changed."), |ending| Outcome::Ran(Box::new(ending))))
+    Ok(ended?.map_or(Outcome::Idle("This was a dry run: nothing was changed."), Outcome::Ran))
 }
 
 /// `None` after a dry run.
@@ -183,7 +182,7 @@ pub(crate) async fn run_planned(
 /// Where the plan comes from.
 enum PlanSource {
     Saved(Box<SavedPlan>),
-    Planned(planner::Request),
+    Planned(Box<planner::Request>),
 }
 
 fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {

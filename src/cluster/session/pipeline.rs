@@ -15,6 +15,8 @@ use crate::server_error;
 
 /// The column of the result that stands after each statement's own.
 const END: &str = "galera_schema_end";
+/// How long the answer to a query may wait for its caller.
+const FRESH: Duration = Duration::from_millis(250);
 /// How long it is believed that a plugin is not loaded.
 const STILL_MISSING: Duration = Duration::from_secs(5);
 
@@ -24,6 +26,8 @@ pub(super) type Answer = Result<Vec<Rows>, ClusterError>;
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
     waiting: Vec<(String, Answer)>,
+    /// When they become too old, where all of them can be asked for again. A caller may leave some of its answers behind.
+    stale_at: Option<Instant>,
 }
 
 /// Queries on the table of a plugin that is not loaded, by node and text. Their error would end each pipeline.
@@ -49,7 +53,8 @@ impl MissingPlugins {
 impl Pipeline {
     /// The answer to a statement that was sent ahead. Any other statement makes all answers stale.
     pub(super) fn take(&mut self, sql: &str) -> Option<Answer> {
-        let Some(at) = self.waiting.iter().position(|(sent, _)| sent == sql) else {
+        let is_fresh = self.stale_at.is_none_or(|at| Instant::now() < at);
+        let Some(at) = self.waiting.iter().position(|(sent, _)| is_fresh && sent == sql) else {
             self.waiting.clear();
             return None;
         };
@@ -103,7 +108,8 @@ impl Session {
             }
             rest = goes_on;
         }
-        self.pipeline.waiting = waiting;
+        let stale_at = statements.iter().all(|sql| is_read_only(sql)).then(|| Instant::now() + FRESH);
+        self.pipeline = Pipeline { waiting, stale_at };
         Ok(())
     }
 }
@@ -121,11 +127,15 @@ mod tests {
 
     #[test]
     fn an_answer_is_given_once_and_not_after_another_statement() {
-        let sent = || Pipeline { waiting: ["a", "b", "c"].map(|sql| (sql.to_owned(), Ok(Vec::new()))).to_vec() };
+        let sent = || Pipeline {
+            waiting: ["a", "b", "c"].map(|sql| (sql.to_owned(), Ok(Vec::new()))).to_vec(),
+            stale_at: None,
+        };
         let mut pipeline = sent();
         assert_eq!(["b", "c", "c"].map(|sql| pipeline.take(sql).is_some()), [true, true, false]);
         let mut pipeline = sent();
         assert_eq!(["a", "other", "b"].map(|sql| pipeline.take(sql).is_some()), [true, false, false]);
+        assert!(Pipeline { stale_at: Some(Instant::now()), ..sent() }.take("a").is_none());
     }
 
     #[test]

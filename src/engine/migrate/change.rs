@@ -1,5 +1,7 @@
 //! One change that a tool has sent: it is recognised as completed, or planned, asked about and run.
 
+use std::time::Duration;
+
 use super::Migration;
 use super::question::{Question, statement_id};
 use super::record::Entry;
@@ -17,9 +19,12 @@ use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::migration::Text;
-use crate::plan::{LOCK_RELEASED, Method, NO_BALANCER, Override, Plan, PlannedStatement, WRITE_STALL};
+use crate::plan::{LOCK_RELEASED, Method, NO_BALANCER, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL};
 use crate::run::{Ending, Outcome};
 use crate::sql::{Cursor, Dialect, tokens, without_secrets};
+
+/// How long the first, short plan of a statement may ask the rows.
+const QUICK_CHECKS: Duration = Duration::from_secs(1);
 
 impl Migration<'_> {
     /// Plans and runs what a client asks for. The answer is for the client.
@@ -146,9 +151,12 @@ impl Migration<'_> {
         let request = Request { accepted, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
         self.connector.keep_sessions();
         if let Some(carried) = self.carried.take() {
-            let planned =
-                planner::plan(self.connector, self.settings, &Request { carried: Some(carried), ..request.clone() })
-                    .await?;
+            // Rows that take long to check are checked once, by the plan after this one.
+            let accepted = request.accepted.iter().filter(|code| *code != ROWS_UNCHECKED).cloned().collect();
+            let quick = Request { carried: Some(carried), accepted, check_timeout: QUICK_CHECKS, ..request.clone() };
+            let mut planned = planner::plan(self.connector, self.settings, &quick).await?;
+            (planned.plan.accepted, planned.plan.check_timeout) =
+                (request.accepted.clone(), Some(request.check_timeout));
             // Any other method rests on how much the clients write, which takes a longer look.
             if is_brief(&planned.plan) {
                 self.carried = Some(carried);

@@ -190,9 +190,12 @@ async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Reh
 }
 
 /// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.
-pub(crate) fn only_comments(texts: &[Text]) -> bool {
+pub(crate) fn only_comments(Request { texts, way, .. }: &Request) -> bool {
     let is_comment = |text: &str| !text.trim().is_empty() && crate::sql::without_comments(text).is_empty();
-    !texts.is_empty() && texts.iter().all(|text| str::from_utf8(&text.bytes).is_ok_and(is_comment))
+    // Liquibase has its down migration in comments.
+    *way == Direction::Up
+        && !texts.is_empty()
+        && texts.iter().all(|text| str::from_utf8(&text.bytes).is_ok_and(is_comment))
 }
 
 /// A plan of nothing is a mistake of whoever asked for it: a wrong file, a pipe that broke, the other way.

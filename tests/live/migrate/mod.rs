@@ -46,7 +46,10 @@ pub fn tests() -> Vec<Trial> {
 fn config(sandbox: &Sandbox, max_stall: &str) -> PathBuf {
     let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let path = sandbox.schema_toml().with_file_name(format!("migrate-{max_stall}.toml"));
-    std::fs::write(&path, text.replace("[policy]", &format!("[policy]\nmax_stall = \"{max_stall}\""))).unwrap();
+    // A command that was just started may be reading it.
+    let new = path.with_extension("new");
+    std::fs::write(&new, text.replace("[policy]", &format!("[policy]\nmax_stall = \"{max_stall}\""))).unwrap();
+    std::fs::rename(new, &path).unwrap();
     path
 }
 

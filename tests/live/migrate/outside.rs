@@ -108,5 +108,6 @@ async fn files_that_applications_ship() -> Result<(), Error> {
     assert!(!plan.stdout.contains("server-differs"), "{}", plan.stdout);
     schema(&sandbox, &["apply", "--execute=-- Nothing to do for this kind of server."]).expect_code(0);
     schema(&sandbox, &["apply", "-e", " "]).expect_code(2);
+    schema(&sandbox, &["apply", "--down", "--execute=-- Nothing."]).expect_code(2);
     Ok(())
 }

@@ -39,3 +39,6 @@ until grep -qs 'database upgrade fully completed' "$work/log"; do
 done
 kill $server
 wait $server || true
+# What the server writes once it runs, and the names that it draws at random, differ by nature.
+mariadb --no-defaults -u"$DB_USER" "$DB_NAME" -e "DELETE FROM auditlog; DELETE FROM ha_node; UPDATE config SET instanceid = '';
+  UPDATE widget_field SET value_str = '' WHERE name = 'reference'"
