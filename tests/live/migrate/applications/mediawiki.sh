@@ -24,6 +24,8 @@ $wgDBuser = getenv('DB_USER');
 $wgDBpassword = getenv('MYSQL_PWD');
 $wgDBTableOptions = 'ENGINE=InnoDB, DEFAULT CHARSET=binary';
 $wgCacheDirectory = __DIR__;
+// A job keeps the id of its request, which is random otherwise.
+$wgExtensionFunctions[] = fn() => WebRequest::overrideRequestId('upgrade');
 END
 php "$wiki/maintenance/update.php" --conf "$work/LocalSettings.php" --quick --skip-external-dependencies > "$work/log" 2>&1 || {
   tail -20 "$work/log" >&2
