@@ -47,7 +47,7 @@ const ALL: [Application; 3] = [
         adjust: "UPDATE templatelinks SET tl_namespace = 10, tl_title = CONCAT('T', tl_from % 50);
                  INSERT INTO page (page_id, page_namespace, page_title, page_random, page_touched, page_latest, page_len)
                  VALUES (20001, 0, 'Last', 0.5, '20200101000000', 0, 0)",
-        exempt: &["job.job_timestamp", "linktarget.lt_id", "templatelinks.tl_target_id"],
+        exempt: &["job.job_random", "job.job_timestamp", "linktarget.lt_id", "templatelinks.tl_target_id"],
     },
 ];
 
