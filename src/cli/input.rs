@@ -1,15 +1,16 @@
-//! `FILE`, `-` or `-e SQL`: where the statements come from.
+//! `FILE`, `FOLDER`, `-` or `-e SQL`: where the statements come from.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use super::folder;
 use crate::config::{self, read_all};
 use crate::failure::Failure;
-use crate::migration::{Text, in_order};
+use crate::migration::{FileId, Text, in_order, name_of};
 
 /// Where the statements come from.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct InputArgs {
-    /// Files with SQL statements; `-` reads standard input.
+    /// Files with SQL statements; `-` reads standard input. Of a folder, the files that have not run in the database.
     #[arg(value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
     /// A statement given on the command line; may be repeated. They come after the files.
@@ -18,6 +19,11 @@ pub(super) struct InputArgs {
 }
 
 impl InputArgs {
+    /// The folder, where one is named.
+    pub(super) fn folder(&self) -> Option<&Path> {
+        self.files.iter().find(|path| path.is_dir()).map(PathBuf::as_path)
+    }
+
     /// Reads everything. Files whose names define an order are sorted in that order, as `lint` has them; a shell puts
     /// `V10__x.sql` before `V9__x.sql`.
     pub(super) fn read(&self) -> Result<Vec<Text>, Failure> {
@@ -26,13 +32,21 @@ impl InputArgs {
                 "Name a file with statements, `-` for standard input, or give them with -e SQL.",
             ));
         }
+        if let Some(folder) = self.folder() {
+            if self.files.len() + self.execute.len() > 1 {
+                return Err(Failure::usage("A folder is applied by itself, without other files. Nothing was changed."));
+            }
+            let read = |name: &String| read_migration(&folder.join(name), name_of(name, true));
+            return folder::migrations(folder)?.iter().map(read).collect();
+        }
         let mut inputs = Vec::new();
         let names: Vec<String> = self.files.iter().map(|path| path.display().to_string()).collect();
         let slashed: Vec<String> = names.iter().map(|name| name.replace(std::path::MAIN_SEPARATOR, "/")).collect();
         for at in in_order(&slashed.iter().map(String::as_str).collect::<Vec<_>>()) {
-            let (path, name) = (&self.files[at], names[at].clone());
-            let bytes = if name == "-" { read_stdin()? } else { read_file(path)? };
-            inputs.push(Text::new(name, bytes));
+            inputs.push(match names[at].as_str() {
+                "-" => Text::new("-", read_stdin()?),
+                _ => read_migration(&self.files[at], name_of(&slashed[at], false))?,
+            });
         }
         for sql in &self.execute {
             inputs.push(Text::new("-e", sql.clone()));
@@ -41,13 +55,19 @@ impl InputArgs {
     }
 }
 
+/// Reads a file that the journal knows by that name.
+fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
+    let bytes = read_file(path)?;
+    Ok(Text { id: Some(FileId::new(name, &bytes)), ..Text::new(path.display().to_string(), bytes) })
+}
+
 fn read_stdin() -> Result<Vec<u8>, Failure> {
     read_all(std::io::stdin())
         .map_err(|error| Failure::usage(format!("Standard input could not be read: {error}. Nothing was changed.")))
 }
 
 /// Reads one file that the command line names.
-pub(super) fn read_file(path: &std::path::Path) -> Result<Vec<u8>, Failure> {
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     config::read_file(path).map_err(|error| {
         Failure::usage(format!("`{}` could not be read: {error}. Nothing was changed.", path.display()))
     })

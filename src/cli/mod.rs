@@ -4,6 +4,7 @@ mod child;
 mod commands;
 #[cfg(test)]
 mod doc_examples_test;
+mod folder;
 mod help;
 mod input;
 mod metrics;

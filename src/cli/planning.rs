@@ -1,12 +1,14 @@
 //! What `plan` and `apply` share: which statements, for which database, under which wishes.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
+use globset::{Glob, GlobMatcher};
 
 use super::input::InputArgs;
 use crate::config::parse_duration;
-use crate::engine::planner::Request;
+use crate::engine::planner::{Once, Request};
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, fill};
 use crate::plan::{Override, Policy};
@@ -20,6 +22,15 @@ pub(super) struct RequestArgs {
     /// The default database for unqualified names.
     #[arg(long, value_name = "DB")]
     pub(super) database: Option<String>,
+    /// Apply everything to each database that matches, such as 'shop_*'; may be repeated.
+    #[arg(long, value_name = "GLOB", conflicts_with = "database", value_parser = glob)]
+    databases: Vec<GlobMatcher>,
+    /// Skip a file that has run in the database.
+    #[arg(long, conflicts_with_all = ["down", "execute"])]
+    once: bool,
+    /// Record the files of the folder up to this one as applied, without running them.
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     /// Run the way back that the file holds beside the way up.
     #[arg(long)]
     down: bool,
@@ -85,9 +96,12 @@ impl From<MethodArg> for Override {
 impl RequestArgs {
     /// What the engine is to plan, and whether it is about to run.
     pub(super) fn request(&self, to_run: bool) -> Result<Request, Failure> {
+        let texts = self.texts()?;
         Ok(Request {
             carried: None,
-            texts: self.texts()?,
+            once: self.once(&texts)?,
+            texts,
+            tenants: self.databases.clone(),
             way: self.way(),
             database: self.database.clone(),
             wanted: self.method.into(),
@@ -95,6 +109,29 @@ impl RequestArgs {
             check_timeout: self.check_timeout,
             to_run,
         })
+    }
+
+    fn once(&self, texts: &[Text]) -> Result<Once, Failure> {
+        let wrong = |text: &str| Err(Failure::usage(format!("{text} Nothing was changed.")));
+        match (self.input.folder(), &self.baseline) {
+            (None, Some(_)) => wrong("`--baseline` needs a folder."),
+            (None, None) if self.once && texts.iter().any(|text| text.id.is_none()) => {
+                wrong("`--once` needs files: standard input has no name to be recorded.")
+            }
+            (None, None) => Ok(if self.once { Once::Named } else { Once::No }),
+            (Some(_), _) if self.database.is_none() && self.databases.is_empty() => {
+                wrong("A folder is recorded for each database. Add `--database NAME` or `--databases GLOB`.")
+            }
+            (Some(_), None) => Ok(Once::Folder { baseline: None }),
+            (Some(folder), Some(file)) => {
+                let real = |path: &Path| path.canonicalize().ok();
+                let wanted = real(&folder.join(file)).or_else(|| real(file));
+                match texts.iter().position(|text| wanted.is_some() && real(Path::new(&text.name)) == wanted) {
+                    None => wrong(&format!("`{}` is no migration of `{}`.", file.display(), folder.display())),
+                    baseline => Ok(Once::Folder { baseline }),
+                }
+            }
+        }
     }
 
     /// Which way of the files is meant.
@@ -105,7 +142,7 @@ impl RequestArgs {
     /// Reads the statements.
     pub(super) fn texts(&self) -> Result<Vec<Text>, Failure> {
         let mut texts = self.input.read()?;
-        if self.down && texts.len() > 1 {
+        if self.down && (texts.len() > 1 || self.input.folder().is_some()) {
             return Err(Failure::usage(
                 "`--down` takes one file. Undo changes one by one, the last one first. Nothing was changed.",
             ));
@@ -122,6 +159,10 @@ impl RequestArgs {
         }
         Ok(texts)
     }
+}
+
+fn glob(text: &str) -> Result<GlobMatcher, globset::Error> {
+    Ok(Glob::new(text)?.compile_matcher())
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {

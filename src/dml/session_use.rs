@@ -35,7 +35,7 @@ impl SessionUse {
                 let begins = at > 0 && (tokens[at - 1].is_word(sql, "SET") || words.punct_at(at - 1, b','));
                 let is_set = into || words.punct_at(at + 1, b':') || begins && words.punct_at(at + 1, b'=');
                 // After a comma `@a = 1` may be a comparison.
-                if !is_set || !into && words.punct_at(at - 1, b',') && !tokens[0].is_word(sql, "SET") {
+                if !is_set || !into && at > 0 && words.punct_at(at - 1, b',') && !tokens[0].is_word(sql, "SET") {
                     found.reads.insert(name.clone());
                 }
                 found.sets.extend(is_set.then(|| name.clone()));

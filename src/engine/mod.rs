@@ -13,6 +13,7 @@ pub(crate) mod scratch;
 pub mod upgrade;
 pub mod usage;
 
+pub(crate) use apply::applied_files::{earlier_attempt, record_files};
 pub(crate) use apply::may_begin;
 pub use apply::resume::lost_members::LostMembers;
 pub(crate) use apply::resume::remaining::remaining;

@@ -3,6 +3,7 @@
 //!
 //! `docs/migrations.md` lists the frameworks.
 
+mod folder;
 mod for_tests;
 mod history_system;
 mod marks;
@@ -14,21 +15,23 @@ mod system;
 mod template;
 #[cfg(test)]
 mod tests;
+mod text;
 mod variants;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::ops::Range;
 
+pub(crate) use self::folder::{Folder, name_of};
 pub(crate) use self::for_tests::for_tests;
 use self::marks::Mark;
 use self::names::PathFacts;
+pub(crate) use self::order::{Rank, in_order, is_versioned, names_its_version, stands_alone, version_of};
 pub use self::order::{Step, depth, histories};
-pub(crate) use self::order::{in_order, is_versioned, names_its_version, stands_alone, version_of};
 pub use self::placeholder::fill;
 pub use self::system::Signs;
 pub(crate) use self::system::named_for;
 use self::template::Template;
+pub use self::text::{FileId, Run, Runs, Text};
 pub use self::variants::replaced;
 use crate::sql::{self, ClientCommand, Content, Dialect, Lexer, Source, TokenKind};
 pub use history_system::Shown;
@@ -45,46 +48,6 @@ pub enum Direction {
     Down,
     /// It is for another database system.
     Elsewhere,
-}
-
-/// A text with statements.
-#[derive(Clone, Debug)]
-pub struct Text {
-    /// How messages call it: a path, `-`, or `-e`.
-    pub name: String,
-    /// What stands in it.
-    pub bytes: Vec<u8>,
-    /// What its calls, blocks and prepared texts run, by the offset of the statement. A server has to be asked for that.
-    pub runs: BTreeMap<usize, Runs>,
-}
-
-impl Text {
-    /// A text of which nothing was asked yet.
-    pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> Self {
-        Self { name: name.into(), bytes: bytes.into(), runs: BTreeMap::new() }
-    }
-}
-
-/// What a statement runs that does not say so itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Runs {
-    /// These statements, in this order.
-    Statements(Vec<Run>),
-    /// It is not known which way it belongs to: why, and what to do.
-    Unclear(String),
-}
-
-/// A statement that a call, a block or a prepared text runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Run {
-    /// Its text. `None` stands at the end, where only steps are left.
-    pub sql: Option<String>,
-    /// Its default database.
-    pub database: Option<String>,
-    /// What the session runs before it, each with its default database: variables are set, and conditions are asked again.
-    pub steps: Vec<(Option<String>, String)>,
-    /// The procedures that it calls, by `database.name` in lower case: their CREATE statements, and how these are read.
-    pub procedures: BTreeMap<String, (String, Dialect)>,
 }
 
 /// A text that cannot be planned at all, and where.

@@ -142,6 +142,44 @@ pub fn depth(path: &str) -> usize {
     FileOrder::of(path).depth
 }
 
+/// What the name of a file says of its place in a folder of migrations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Rank {
+    history: Option<String>,
+    versions: Vec<Vec<u128>>,
+    /// It runs after all versions, whenever it has changed.
+    pub(crate) repeats: bool,
+    /// It holds what the versions up to its own make, for a new database.
+    pub(crate) is_baseline: bool,
+    /// It is a down migration.
+    pub(crate) is_down: bool,
+}
+
+impl Rank {
+    /// `name` is the path within the folder.
+    pub(crate) fn of(name: &str) -> Self {
+        let FileOrder { history, versions, again, baseline, back, .. } = FileOrder::of(&in_folder(name));
+        Self { history, versions, repeats: again, is_baseline: baseline, is_down: back }
+    }
+
+    /// How its version compares with that of another file. `None` where they do not count alike.
+    pub(crate) fn compare(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        let count_alike = self.history.is_some() && self.history == other.history && !self.repeats && !other.repeats;
+        count_alike.then(|| self.versions.cmp(&other.versions))
+    }
+
+    /// Whether both have one version that only one file may have. A folder that is a version may hold several files.
+    pub(crate) fn collides(&self, other: &Self) -> bool {
+        self.compare(other).is_some_and(std::cmp::Ordering::is_eq)
+            && self.versions.last().is_some_and(|own| !own.is_empty())
+    }
+}
+
+/// The order must not depend on where a folder lies: `builds/17/` looks like a version.
+pub(super) fn in_folder(name: &str) -> String {
+    format!("migrations/{name}")
+}
+
 /// Where a file stands among others.
 #[derive(Debug)]
 struct FileOrder {

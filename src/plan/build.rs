@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::analyze::data_loss;
 use super::facts::{TableFacts, TableName};
+use super::files::planned::PlannedFiles;
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
@@ -31,6 +32,7 @@ pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         server_version: situation.server_version.to_owned(),
         passes: if refused { Vec::new() } else { passes(&statements) },
         statements,
+        files: PlannedFiles::default(),
         left_out: 0,
         nodes: situation.nodes.to_vec(),
         policy: situation.policy.clone(),

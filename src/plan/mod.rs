@@ -7,6 +7,7 @@ mod build;
 pub mod check;
 mod estimate;
 pub mod facts;
+pub mod files;
 mod method;
 mod policy;
 mod privileges;

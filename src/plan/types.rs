@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
+use super::files::planned::PlannedFiles;
 use super::{LateCheck, Need, Policy, Rates, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
@@ -183,7 +184,7 @@ pub struct LeftTable {
 }
 
 /// Where a statement stands, and the session that it runs in.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatementSource {
     /// The file it stands in, `-` for standard input, `-e` for the command line.
     pub file: String,
@@ -203,6 +204,9 @@ pub struct StatementSource {
     /// The default database in force at this statement, for unqualified names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
+    /// The database that its file is applied to, with a folder or `--databases`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 /// What a statement acts on.
@@ -390,6 +394,9 @@ pub struct Plan {
     pub rolls_back: bool,
     /// The statements, in order.
     pub statements: Vec<PlannedStatement>,
+    /// The files, and what the journal records of them.
+    #[serde(default, flatten)]
+    pub files: PlannedFiles,
     /// How many statements of the files belong to the other way (up or down), and are not part of the plan.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
@@ -466,9 +473,20 @@ impl Plan {
         self.passes.iter().any(|pass| pass.method == Method::Rsu)
     }
 
+    /// Notes its files. One that was given no database is recorded in the first that it changes.
+    pub(crate) fn take_files(&mut self, mut files: PlannedFiles) {
+        for file in files.all.iter_mut().filter(|file| file.database.is_empty()) {
+            let mut own =
+                self.statements.iter().filter(|one| !one.idle && file.file.as_ref() == Some(&one.source.file));
+            file.database = own.find_map(PlannedStatement::table).map(|table| table.database).unwrap_or_default();
+        }
+        self.files = files;
+    }
+
     /// The statement with that index.
     pub fn statement(&self, index: usize) -> Option<&PlannedStatement> {
-        self.statements.iter().find(|statement| statement.index == index)
+        let at_its_place = self.statements.get(index.wrapping_sub(1)).filter(|statement| statement.index == index);
+        at_its_place.or_else(|| self.statements.iter().find(|statement| statement.index == index))
     }
 
     /// The statements of the pass of that number, in order.

@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::fmt::Write;
 
 use super::style::count;
-use super::{Style, one_line, printable, table};
+use super::{Style, files, one_line, printable, table};
 use crate::ddl;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Costs, DATA_LOSS, Destroyed, ID_STEPS, Method, Plan, PlannedStatement, WRITES_FENCED, seconds};
@@ -21,9 +21,13 @@ pub enum Detail {
 
 /// Renders the plan, and what the checks have to say, for a person.
 pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
-    let mut page = verdict(plan, findings, style);
+    if plan.statements.is_empty() {
+        return files::pending(plan);
+    }
+    let mut page = verdict(plan, findings, style) + &files::pending(plan);
+    let folded = files::fold_tenants(plan);
     let mut overview = table(style, ["#", "what", "object", "the server does", "method", "stall", "total"]);
-    for statement in &plan.statements {
+    for statement in &folded.statements {
         overview.add_row([
             statement.index.to_string(),
             what(statement),
@@ -36,7 +40,7 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
     }
     let _ = writeln!(page, "\n{overview}\n");
     let mut said = HashMap::new();
-    for statement in &plan.statements {
+    for statement in &folded.statements {
         match detail {
             Detail::Full => explained(&mut page, statement, style),
             Detail::Brief => to_decide(&mut page, statement, &mut said, style),
@@ -131,7 +135,8 @@ fn time(value: Option<f64>) -> String {
 
 /// The statement as the head of what is said about it.
 fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
-    let place = one_line(&format!("{}:{}", statement.source.file, statement.source.line)).into_owned();
+    let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
+    let place = one_line(&format!("{}:{}{tenant}", statement.source.file, statement.source.line)).into_owned();
     let name = match statement.method {
         Method::Refuse => style.bad("REFUSE"),
         _ => style.good(how(statement)),

@@ -23,13 +23,15 @@ pub enum RunKind {
     Migrate,
     /// `schema plan --calibrate`.
     Calibrate,
+    /// `schema apply` where files are only recorded, as with `--baseline`.
+    Record,
     /// A later version of this program wrote it.
     Other,
 }
 
 impl RunKind {
     /// They change nothing themselves, so nothing is left to be done when their process dies.
-    pub(crate) const HARMLESS: [Self; 3] = [Self::Lock, Self::Migrate, Self::Calibrate];
+    pub(crate) const HARMLESS: [Self; 4] = [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record];
 
     /// The command that continues such a run after it has stopped.
     pub(crate) fn resume_command(self) -> &'static str {

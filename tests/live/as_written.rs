@@ -45,6 +45,14 @@ UPDATE stock SET colour = IF(n > 3, 'red', 'blue');
 DROP PROCEDURE add_column;",
     ),
     (
+        "a function that chooses the mode",
+        "CREATE FUNCTION is_new_server() RETURNS BOOL DETERMINISTIC READS SQL DATA RETURN @@version LIKE '1%';
+SELECT IF(is_new_server(), '', 'STRICT_ALL_TABLES') INTO @mode;
+SET SESSION sql_mode = @mode;
+ALTER TABLE stock ADD short VARCHAR(3), ADD INDEX by_n (n);
+UPDATE stock SET short = name;",
+    ),
+    (
         "texts that are prepared",
         "SET @db = DATABASE();
 SET @s = (SELECT IF(COUNT(*) > 0, 'ALTER TABLE stock DROP INDEX old', 'SELECT 1') FROM information_schema.statistics

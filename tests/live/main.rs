@@ -26,6 +26,7 @@ mod copy;
 mod demo;
 mod facts;
 mod faults;
+mod folders;
 mod guards;
 mod guide;
 mod hardened;
@@ -89,6 +90,7 @@ fn areas() -> Vec<Trial> {
         checks::tests(),
         connections::tests(),
         facts::tests(),
+        folders::tests(),
         guide::tests(),
         guards::tests(),
         hardened::tests(),

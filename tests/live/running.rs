@@ -72,6 +72,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         v: 1,
         server_version: String::new(),
         statements,
+        files: Default::default(),
         left_out: 0,
         passes,
         nodes: sandbox.nodes().iter().map(|node| node.name().to_owned()).collect(),

@@ -15,7 +15,7 @@ use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan};
+use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
 use crate::report;
 use crate::run::Ending;
 
@@ -28,6 +28,7 @@ use crate::run::Ending;
 Examples:
   schema apply migration.sql
   schema apply --dry-run migration.sql
+  schema apply --databases 'shop_*' db/migrations
   schema apply --yes -e 'ALTER TABLE app.orders ADD COLUMN shipped DATETIME'
   schema apply --down --database app db/migrations/20260101_orders.sql
   schema apply --format ndjson --accept new-column-unused migration.sql")]
@@ -35,7 +36,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Run a plan that `schema plan --out` has saved. It is refused when it has gone stale.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "check_timeout", "keep_dropped"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "databases", "once", "baseline", "check_timeout", "keep_dropped"])]
     plan: Option<PathBuf>,
     /// Print the plan, and stop before the first change.
     #[arg(long)]
@@ -94,10 +95,9 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     connector.keep_sessions();
     let ended = plan_and_run(wanted, args, &connector, &settings, global, view).await;
     connector.close_kept_sessions().await;
-    Ok(ended?.map_or(Outcome::Idle("This was a dry run: nothing was changed."), Outcome::Ran))
+    ended
 }
 
-/// `None` after a dry run.
 async fn plan_and_run(
     wanted: PlanSource,
     args: &Args,
@@ -105,9 +105,18 @@ async fn plan_and_run(
     settings: &Settings,
     global: &Global,
     view: &mut RunView,
-) -> Result<Option<Ending>, Failure> {
-    engine::may_begin(connector, settings).await?;
+) -> Result<Outcome, Failure> {
+    let resumed = match engine::may_begin(connector, settings).await {
+        Ok(()) => None,
+        Err(open) => resume_earlier_attempt(&wanted, args, connector, settings, view).await?.ok_or(open).map(Some)?,
+    };
+    if let Some(ending) = resumed.as_ref().filter(|ending| ending.outcome.code() != ExitCode::Done) {
+        return Ok(Outcome::Ran(ending.clone()));
+    }
     let planned = match wanted {
+        PlanSource::Saved(saved) if saved.plan.statements.is_empty() => {
+            return only_record(&saved.plan, args, connector, settings, global).await;
+        }
         PlanSource::Saved(saved) => {
             let today = planner::recheck(connector, settings, &saved.plan, &args.request.accept).await?;
             refuse_another_plan(&saved, &today.plan)?;
@@ -115,8 +124,54 @@ async fn plan_and_run(
         }
         PlanSource::Planned(request) => planner::plan(connector, settings, &request).await?,
     };
+    if planned.plan.statements.is_empty() {
+        let idle = only_record(&planned.plan, args, connector, settings, global).await?;
+        return Ok(resumed.map_or(idle, Outcome::Ran));
+    }
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
-    run_planned(planned, &options, connector, settings, global, view).await
+    let ending = run_planned(planned, &options, connector, settings, global, view).await?;
+    Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
+}
+
+const DRY_RUN: &str = "This was a dry run: nothing was changed.";
+
+/// Goes on with the open run, where the same command has begun it. A person at a terminal chooses between `resume` and `abort`.
+async fn resume_earlier_attempt(
+    wanted: &PlanSource,
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    view: &mut RunView,
+) -> Result<Option<Ending>, Failure> {
+    let PlanSource::Planned(request) = wanted else { return Ok(None) };
+    if request.once == planner::Once::No || args.dry_run || !args.consent.yes && Terminal::open().is_some() {
+        return Ok(None);
+    }
+    let Some(run) = engine::earlier_attempt(request, connector, settings).await else { return Ok(None) };
+    connector.close_kept_sessions().await;
+    let gone = engine::LostMembers::default();
+    engine::take_over(engine::Way::Forward, &gone, Some(&run), connector, settings, view, &mut Signals::listen()?).await
+}
+
+/// For a plan without statements: its files are a baseline, or hold only comments.
+async fn only_record(
+    plan: &Plan,
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+) -> Result<Outcome, Failure> {
+    if plan.files.all.is_empty() {
+        return Ok(Outcome::Idle(report::files::NOTHING_PENDING));
+    }
+    let page = report::plan::human(plan, &[], global.detail(), screen::of_stdout());
+    if args.dry_run {
+        return if args.format == RunFormat::Human { output::print(&page) } else { Ok(()) }
+            .map(|()| Outcome::Idle(DRY_RUN));
+    }
+    args.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
+    engine::record_files(&plan.files, connector, settings).await?;
+    Ok(Outcome::Idle("The files are recorded as applied. No statement was to be run."))
 }
 
 /// How a plan is shown, agreed to and run.
@@ -145,6 +200,11 @@ pub(crate) async fn run_planned(
     } else if options.dry_run {
         output::print(&report::plan::human(&plan.shown(), &planned.findings, global.detail(), screen::of_stdout()))?;
     }
+    let mut warnings = planned.findings.clone();
+    warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()));
+    if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
+        output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());
+    }
     if let Some(failure) = planner::failure(&planned.findings) {
         return Err(failure);
     }
@@ -158,7 +218,7 @@ pub(crate) async fn run_planned(
     if !options.consent.yes {
         let cluster = connector.cluster_name().await;
         let question = Question {
-            page: &|style| report::plan::human(&plan.shown(), &[], global.detail(), style),
+            page: &|style| report::plan::human(&plan.shown(), &warnings, global.detail(), style),
             cluster: &cluster,
             destroys: plan.shown().destroys().map(ToString::to_string).collect(),
             accepted,
@@ -232,11 +292,12 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         return Ok(());
     }
     let mut failure = Failure::refused("The plan holds a statement that is refused. Nothing was changed.");
-    for statement in plan.refused() {
+    for statement in report::files::fold_tenants(plan).refused() {
         let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
         let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
         let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
-        failure = failure.hint(format!("{place}: {}", why.join(" ")));
+        let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
+        failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
         for alternative in &statement.alternatives {
             failure = failure.hint(alternative.text.clone());
         }

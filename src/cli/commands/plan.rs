@@ -34,7 +34,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Plan for a server of this version, without any cluster: 11.8, 10.11.19, or what SELECT VERSION() prints.
-    #[arg(long, value_name = "V")]
+    #[arg(long, value_name = "V", conflicts_with_all = ["databases", "once", "baseline"])]
     server_version: Option<ServerVersion>,
     /// CREATE TABLE statements of the tables concerned, as `mariadb-dump --no-data` prints them.
     #[arg(long, value_name = "DUMP", requires = "server_version")]

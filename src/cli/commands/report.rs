@@ -67,7 +67,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         let whole = crate::cli::run_id::whole(&ids, typed)?.to_owned();
         runs.into_iter().find(|run| run.id == whole)
     } else {
-        let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate);
+        let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate | RunKind::Record);
         journal.history(100).await?.into_iter().find(changes)
     };
     let Some(row) = found else {

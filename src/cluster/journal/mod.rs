@@ -4,6 +4,7 @@
 //! the state that the step finds. Every write is one transaction that moves the lease's beat and does nothing at all
 //! when the token is no longer the holder's.
 
+mod applied_files;
 mod nested_runs;
 
 use std::fmt::Display;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
+pub(crate) use applied_files::Ledgers;
 pub(crate) use nested_runs::WITHIN;
 
 use super::lease::{Holder, LeaseRow};

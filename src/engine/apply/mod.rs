@@ -1,5 +1,6 @@
 //! Runs a plan, from its beginning to its end.
 
+pub(crate) mod applied_files;
 pub(crate) mod context;
 pub(crate) mod drive;
 pub(crate) mod executor;
@@ -19,7 +20,7 @@ use super::runtime::pools;
 use super::{Listener, Signals};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
-use crate::cluster::journal::{NewRun, WITHIN};
+use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -118,7 +119,10 @@ pub(super) async fn apply_for(
             new.plan[WITHIN] = around.run().into();
             around.begin_inner(new).await.map_err(|error| Failure::refused(format!("{error} Nothing was changed.")))?
         }
-        None => JournalWriter::begin(connector, settings, new).await?,
+        None => {
+            let may_begin = async |journal: &mut Journal| applied_files::may_begin(journal, &plan.files).await;
+            JournalWriter::begin_if(connector, settings, new, may_begin).await?
+        }
     };
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), legs(&plan), &settings.notify).await;
@@ -174,6 +178,7 @@ pub(super) async fn go(
         "rows_compared": rows_compared,
     });
     let body = drive::body(machine.state(), &turns.out, cx.gtids);
+    cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));

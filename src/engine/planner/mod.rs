@@ -6,6 +6,7 @@
 mod basis;
 mod cluster_state;
 mod dependents;
+mod files;
 mod guards;
 mod keep_dropped;
 mod preflight;
@@ -31,6 +32,8 @@ pub(crate) use writer::find_writer;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use files::Selected;
+use globset::GlobMatcher;
 use stages::Planning;
 use tables::KnownTables;
 
@@ -41,6 +44,8 @@ use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
+use crate::plan::files::planned::PlannedFiles;
+use crate::plan::files::tenants;
 use crate::plan::{Analyzer, Named, Override, Plan, Rates, named_in_plan, reanalyze};
 
 /// The default timeout for queries that check rows.
@@ -55,6 +60,10 @@ pub struct Request {
     pub way: Direction,
     /// The default database for unqualified names.
     pub database: Option<String>,
+    /// `--databases`: everything is applied to each database that matches one of these.
+    pub tenants: Vec<GlobMatcher>,
+    /// Whether files that have run are left out.
+    pub once: Once,
     /// `--method`.
     pub wanted: Override,
     /// The codes that the user accepted.
@@ -65,6 +74,20 @@ pub struct Request {
     pub to_run: bool,
     /// What the command knows from the statement before, where it plans a tool's statements one by one.
     pub carried: Option<Carried>,
+}
+
+/// Whether files that have run in a database are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Once {
+    /// They run again, with a warning.
+    No,
+    /// `--once`.
+    Named,
+    /// The texts are the files of a folder, in their order.
+    Folder {
+        /// The place of the last one that the databases have already.
+        baseline: Option<usize>,
+    },
 }
 
 /// What need not be found out again for each statement of a tool. The tool's own session has parsed the statement, and the scratch
@@ -83,11 +106,21 @@ impl Request {
             texts,
             way,
             database,
+            tenants: Vec::new(),
+            once: Once::No,
             wanted,
             accepted: Vec::new(),
             check_timeout: CHECK_TIMEOUT,
             to_run: true,
             carried: None,
+        }
+    }
+
+    /// Whether it is for that database. One that names none is for any that its statements name.
+    pub(crate) fn is_for(&self, database: &str) -> bool {
+        match self.tenants.as_slice() {
+            [] => self.database.as_ref().is_none_or(|name| name == database),
+            globs => globs.iter().any(|glob| glob.is_match(database)),
         }
     }
 }
@@ -125,7 +158,11 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
     let database = database.as_deref();
 
-    let texts = planning.expand_calls(&request.texts, way, database).await;
+    let Selected { texts, files, findings } = planning.select(request).await?;
+    if texts.is_empty() && files.once.is_some() {
+        return Ok(Planned { plan: planning.only_records(files), findings, losses_alone: BTreeMap::new() });
+    }
+    let texts = planning.expand_calls(texts, way, database).await;
     let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
     let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
     let kept = planning.keep_dropped(&analyzer, &tables).await?;
@@ -143,7 +180,8 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     );
     let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
     rehearsed.refused.extend(unparsed);
-    let mut planned = decide(&planning, tables, rehearsed).await?;
+    let mut planned = decide(&planning, tables, rehearsed, files).await?;
+    planned.findings.extend(findings);
     planned.plan.left_out = analyses.left_out;
     Ok(planned)
 }
@@ -172,11 +210,16 @@ pub(crate) async fn recheck(
     let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
     let analyses = analyze(&mut tables.catalog)?;
     let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
-    decide(&planning, tables, rehearsed).await
+    decide(&planning, tables, rehearsed, saved.files.clone()).await
 }
 
 /// The stages that a new plan and a saved one end with.
-async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Rehearsed) -> Result<Planned, Failure> {
+async fn decide(
+    planning: &Planning<'_>,
+    mut tables: KnownTables,
+    rehearsed: Rehearsed,
+    files: PlannedFiles,
+) -> Result<Planned, Failure> {
     let Rehearsed { mut analyses, refused, finding } = rehearsed;
     tables.findings.extend(finding);
     let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
@@ -184,16 +227,19 @@ async fn decide(planning: &Planning<'_>, mut tables: KnownTables, rehearsed: Reh
     planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
     let losses_alone = analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
     let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
+    plan.take_files(files);
+    tables.findings.extend(tenants::differences(&plan, &tables.definitions));
     planning.order_and_seal(&tables, &mut plan).await;
     let findings = planning.preflight(tables, &plan).await?;
     Ok(Planned { plan, findings, losses_alone })
 }
 
 /// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.
-pub(crate) fn only_comments(Request { texts, way, .. }: &Request) -> bool {
+pub(crate) fn only_comments(Request { texts, way, once, .. }: &Request) -> bool {
     let is_comment = |text: &str| !text.trim().is_empty() && crate::sql::without_comments(text).is_empty();
     // Liquibase has its down migration in comments.
     *way == Direction::Up
+        && *once == Once::No
         && !texts.is_empty()
         && texts.iter().all(|text| str::from_utf8(&text.bytes).is_ok_and(is_comment))
 }

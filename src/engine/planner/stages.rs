@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
+use super::files::{Selected, Selector};
 use super::rehearse::{Rehearsed, rehearse};
 use super::tables::KnownTables;
 use super::{
-    Choices, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count, syntax, tables,
-    unreadable, unreplicated, writer,
+    Choices, Request, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count,
+    syntax, tables, unreadable, unreplicated, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
@@ -20,6 +21,7 @@ use crate::failure::Failure;
 use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
+use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
     Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards,
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, whole_up_to,
@@ -74,9 +76,23 @@ impl<'a> Planning<'a> {
         Ok(Self { connector, settings, choices, cluster, server, profile, spare, read_only_account })
     }
 
+    /// Finds out which files are to run, and in which databases.
+    pub(super) async fn select(&self, request: &Request) -> Result<Selected, Failure> {
+        let Self { connector, settings, .. } = *self;
+        Selector { connector, settings, node: self.spare, request, dialect: self.profile.settings.dialect }
+            .select()
+            .await
+    }
+
+    /// The plan where no statement is pending.
+    pub(super) fn only_records(&self, files: PlannedFiles) -> Plan {
+        let mut plan = Plan { files, ..build(Vec::new(), &self.situation(&BTreeMap::new())) };
+        plan.seal(basis::rests_on(&plan, &self.server, &BTreeMap::new()));
+        plan
+    }
+
     /// Finds out what calls, blocks and prepared texts run. With `--read-only` it may not: it writes in scratch databases.
-    pub(super) async fn expand_calls(&self, texts: &[Text], way: Direction, database: Option<&str>) -> Vec<Text> {
-        let mut texts = texts.to_vec();
+    pub(super) async fn expand_calls(&self, mut texts: Vec<Text>, way: Direction, database: Option<&str>) -> Vec<Text> {
         if !self.settings.read_only
             && let Err(error) =
                 expand_calls(self.connector, self.spare, &mut texts, way, database, &self.profile.settings).await

@@ -53,22 +53,18 @@ pub(super) async fn check(
             // sql_mode and character sets decide how the statements after them are read.
             StatementRole::Session => {
                 read_as = None;
-                let reason = match set(
-                    &mut session,
-                    &analysis.source.sql,
-                    analysis.dialect,
-                    analysis.source.database.as_deref(),
-                )
-                .await
-                {
-                    Ok(done) => done.err().map(|does| {
-                        let text = format!(
-                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
-                        );
-                        Reason::new("query-refused", text)
-                    }),
-                    Err(error) => answer(analysis, Err(error))?,
-                };
+                let reason =
+                    match set(&mut session, analysis.to_try(), analysis.dialect, analysis.source.database.as_deref())
+                        .await
+                    {
+                        Ok(done) => done.err().map(|does| {
+                            let text = format!(
+                                "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
+                            );
+                            Reason::new("query-refused", text)
+                        }),
+                        Err(error) => answer(analysis, Err(error))?,
+                    };
                 unreadable.extend(reason.map(|reason| (analysis.index, reason)));
                 continue;
             }

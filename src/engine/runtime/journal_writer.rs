@@ -20,6 +20,7 @@ use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
+use crate::plan::files::planned::PlannedFile;
 use crate::run::{RunKind, RunState};
 
 /// How often it is looked whether something is to be kept of the run.
@@ -38,6 +39,8 @@ pub struct JournalWriter {
     database: String,
     token: u64,
     seq: u64,
+    /// What is recorded of files when the run ends.
+    files: Vec<PlannedFile>,
     orders: mpsc::Sender<Order>,
     lost: watch::Receiver<Option<String>>,
 }
@@ -68,6 +71,7 @@ enum Order {
         summary: Value,
         /// The number and the body of the last entry.
         last: Option<(u64, Value)>,
+        files: Vec<PlannedFile>,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
     Avoid {
@@ -136,6 +140,19 @@ impl JournalWriter {
     /// # Errors
     /// When another run holds the lease or is open (exit 3), or when the journal cannot be used (exit 4).
     pub async fn begin(connector: &Connector, settings: &Settings, new: NewRun) -> Result<Self, Failure> {
+        Self::begin_if(connector, settings, new, async |_| Ok(())).await
+    }
+
+    /// The same where the journal shows that the run may begin. No other run comes between that look and this run.
+    ///
+    /// # Errors
+    /// Those of [`JournalWriter::begin`], and of `may_begin`.
+    pub(crate) async fn begin_if(
+        connector: &Connector,
+        settings: &Settings,
+        new: NewRun,
+        may_begin: impl AsyncFn(&mut Journal) -> Result<(), Failure>,
+    ) -> Result<Self, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         journal.create().await.map_err(|error| unusable(&error, settings))?;
         let run = new_id();
@@ -146,6 +163,7 @@ impl JournalWriter {
             {
                 return Err(left(&mut journal, open).await?);
             }
+            may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
                 Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
                 Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
@@ -213,7 +231,7 @@ impl JournalWriter {
         let (orders, inbox) = mpsc::channel(8);
         let (loss, lost) = watch::channel(None);
         tokio::spawn(keep(journal, token, inbox, loss));
-        Self { run, around: None, database, token, seq, orders, lost }
+        Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost }
     }
 
     /// Begins a run within this one. The lease stays with this process from the one's beginning to the other's end.
@@ -230,6 +248,7 @@ impl JournalWriter {
             database: self.database.clone(),
             token: self.token,
             seq: 0,
+            files: Vec::new(),
             orders: self.orders.clone(),
             lost: self.lost.clone(),
         })
@@ -296,6 +315,11 @@ impl JournalWriter {
         self.order(|done| Order::Thread { done }).await?
     }
 
+    /// These files are recorded in the transaction that ends the run.
+    pub(crate) fn record_at_the_end(&mut self, files: Vec<PlannedFile>) {
+        self.files = files;
+    }
+
     /// Ends the run and gives the lease back.
     ///
     /// # Errors
@@ -317,7 +341,8 @@ impl JournalWriter {
         self.seq += 1;
         let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
         let last = last.map(|body| (self.seq, body));
-        self.ask(|done| Order::Finish { run, around, state, summary, last, done }).await
+        let files = std::mem::take(&mut self.files);
+        self.ask(|done| Order::Finish { run, around, state, summary, last, files, done }).await
     }
 
     /// Closes a run that a person has ended by hand.
@@ -436,7 +461,7 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 Some(Order::ChangePlan { run, plan, entry, done }) => {
                     (journal.change_plan(token, &run, &plan, entry.as_ref()).await, Some(done))
                 }
-                Some(Order::Finish { run, around: Some(around), state, summary, last, done }) => {
+                Some(Order::Finish { run, around: Some(around), state, summary, last, done, .. }) => {
                     beats.reset();
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
@@ -450,8 +475,9 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                     }
                     (outcome, done)
                 }
-                Some(Order::Finish { run, around: None, state, summary, last, done }) => {
+                Some(Order::Finish { run, around: None, state, summary, last, files, done }) => {
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
+                    journal.record_with_next(token, &run, &files);
                     let outcome = journal.finish(token, &run, state, &summary).await;
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;

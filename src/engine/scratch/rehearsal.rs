@@ -231,7 +231,7 @@ impl Rehearsal {
     async fn set(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         if has_safe_engines(&analysis.source.sql, analysis.dialect) {
             server_only(
-                evaluate(session, &analysis.source.sql, analysis.dialect, analysis.source.database.as_deref()).await,
+                evaluate(session, analysis.to_try(), analysis.dialect, analysis.source.database.as_deref()).await,
             )?;
             still_on_trial(session).await?;
         }

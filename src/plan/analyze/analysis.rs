@@ -63,6 +63,8 @@ pub struct Analysis {
     pub mentions: Vec<TableName>,
     /// The statement that it is a part of; alone, where it runs as it was written.
     pub part_of: PartOf,
+    /// Its text with the expressions of the migration's own functions in the place of their calls.
+    pub inlined: Option<String>,
 }
 
 /// The rows that are there when a statement runs, and what it does to them.
@@ -162,6 +164,11 @@ pub struct Analyses {
 }
 
 impl Analysis {
+    /// What is evaluated of a SET or a query before the migration has made anything.
+    pub(crate) fn to_try(&self) -> &str {
+        self.inlined.as_deref().unwrap_or(&self.source.sql)
+    }
+
     /// Whether its table has triggers when it runs. `today` is what the nodes say of the tables, perhaps under other names.
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());

@@ -21,6 +21,7 @@ use crate::ddl::{
 use crate::dml::{Change, Routine, SessionUse, Verb, change};
 use crate::plan::backfill::{self, RowHistory, Transactions};
 use crate::plan::facts::TableName;
+use crate::plan::rewrite::constant_functions::ConstantFunctions;
 use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
     Analysis, DataCheck, DataConcerned, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, PartOf,
@@ -91,6 +92,7 @@ pub(crate) struct StatementAnalyzer<'c> {
     origins: Origins,
     history: RowHistory,
     procedures: Procedures,
+    functions: ConstantFunctions,
     triggers: NewTriggers,
     catalog: &'c mut Catalog,
 }
@@ -109,6 +111,7 @@ impl<'c> StatementAnalyzer<'c> {
             origins: Origins::default(),
             history: RowHistory::new(catalog.clone()),
             procedures: Procedures::default(),
+            functions: ConstantFunctions::default(),
             triggers: NewTriggers::default(),
             catalog,
         }
@@ -126,14 +129,21 @@ impl<'c> StatementAnalyzer<'c> {
 
     /// Reads a statement.
     pub(crate) fn statement(&mut self, input: Input<'_>) {
-        let Input { file, position, text, dialect, database, known, part_of, written: users, steps, routine } = input;
+        let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
+            input;
         let step = |(database, sql)| self.step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
         let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
         let tree = crate::ddl::parse(text, dialect);
         let written = Written { file, position, text, dialect, tree: &tree, database };
         self.part_of = part_of;
         let routine = routine.or(self.procedures.follow(&tree, text, dialect, database));
-        let role = known.unwrap_or_else(|| if routine.is_some() { StatementRole::Rows } else { self.role(written) });
+        let inlined = self.functions.inline(tree.kind, text, dialect, database);
+        let known = known.or(self.functions.follow(&tree, text, dialect, database).map(StatementRole::Unsupported));
+        let role = known.unwrap_or_else(|| match &inlined {
+            _ if routine.is_some() => StatementRole::Rows,
+            Some(text) => self.role(Written { text, tree: &crate::ddl::parse(text, dialect), ..written }),
+            None => self.role(written),
+        });
         self.transactions.follow(&tree, text, dialect, &role, self.analyses.len() + 1);
         let judged = self.apply(written, &role);
         let mut analysis = self.analyze(written, role, judged);
@@ -147,6 +157,7 @@ impl<'c> StatementAnalyzer<'c> {
         }
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
         (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
+        (analysis.source.tenant, analysis.inlined) = (tenant.map(ToOwned::to_owned), inlined);
         self.analyses.push(analysis);
     }
 
@@ -271,7 +282,7 @@ impl<'c> StatementAnalyzer<'c> {
             matches!(&tree.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))));
         Analysis {
             index: self.analyses.len() + 1,
-            source: StatementSource { file, line, sql, written: None, session, steps: Vec::new(), database: default },
+            source: StatementSource { file, line, sql, session, database: default, ..StatementSource::default() },
             column: position.column,
             dialect,
             effect,
@@ -290,6 +301,7 @@ impl<'c> StatementAnalyzer<'c> {
             new_trigger: false,
             dependents: Vec::new(),
             part_of: self.part_of,
+            inlined: None,
             limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
             mentions: mentions(tree, text, database, dialect),
             role,

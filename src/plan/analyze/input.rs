@@ -7,6 +7,8 @@ use crate::sql::{Dialect, Position};
 /// A statement in its place, not yet parsed.
 pub(crate) struct Input<'a> {
     pub(crate) file: &'a str,
+    /// The database that its file is applied to.
+    pub(crate) tenant: Option<&'a str>,
     pub(crate) position: Position,
     pub(crate) text: &'a str,
     pub(crate) dialect: Dialect,

@@ -6,9 +6,9 @@ use super::named_objects::routine;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
-use crate::migration::{Direction, Migration, Run, Runs, Text, Unreadable};
+use crate::migration::{Direction, Run, Runs, Text, Unreadable};
 use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
-use crate::sql::{self, Position, Source};
+use crate::sql::{self, Position};
 
 /// Texts that are to be planned, and how they are read.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ impl Analyzer<'_> {
     /// Reads the statements with the texts of `instead` in the place of some. Each is judged on `catalog`, which then follows it.
     ///
     /// # Errors
-    /// The first place that cannot be planned at all: see [`Migration::each`]; and text that is no SQL.
+    /// The first place that cannot be planned at all: see [`crate::migration::Migration::each`]; and text that is no SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
         let mut analyzer = StatementAnalyzer::new(catalog, self.profile);
         let left_out = self.each(instead, |input| analyzer.statement(input))?;
@@ -50,10 +50,10 @@ impl Analyzer<'_> {
         let mut database = self.database.map(ToOwned::to_owned);
         let mut left_out = 0;
         for text in self.texts {
-            let source = Source::new(&text.bytes);
-            let migration = Migration::read(&text.name, source.text(), self.profile.settings.dialect);
-            left_out += migration.each(self.way, &source, |statement| {
-                if crate::ddl::parse(statement.text, statement.dialect).kind == Kind::Unknown {
+            database = text.databases.first().cloned().or(database);
+            left_out += text.each(self.way, self.profile.settings.dialect, |statement| {
+                let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
+                if kind == Kind::Unknown {
                     return Err(no_sql(&text.name, statement));
                 }
                 if let Some(used) = &statement.database {
@@ -71,16 +71,19 @@ impl Analyzer<'_> {
                         runs.iter().map(|run| (run, if run.sql.is_none() { left_out() } else { None })).collect()
                     }
                 };
-                for (run, known) in runs {
+                let turns = runs.iter().flat_map(|run| turns(text, kind).map(move |tenant| (run, tenant)));
+                for ((run, known), tenant) in turns {
                     written += 1;
                     let whole = [run.sql.as_deref().unwrap_or(statement.text).to_owned()];
                     let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
                     for (at, part) in parts.iter().enumerate() {
                         let steps = run.steps.iter().filter(|_| at == 0);
-                        let database = run.database.as_deref().map(|name| statement.dialect.fold(name));
+                        let database = tenant.filter(|_| text.databases.len() > 1).or(run.database.as_deref());
+                        let database = database.map(|name| statement.dialect.fold(name));
                         let database = database.as_deref();
                         take(Input {
                             file: &text.name,
+                            tenant,
                             position: statement.position,
                             text: part,
                             dialect: statement.dialect,
@@ -100,6 +103,12 @@ impl Analyzer<'_> {
         }
         Ok(left_out)
     }
+}
+
+/// The tenants for which a statement runs. They share the session, so a SET runs once for all.
+fn turns(text: &Text, kind: Kind) -> impl Iterator<Item = Option<&str>> {
+    let mut tenants = text.databases.iter().map(String::as_str);
+    std::iter::once(tenants.next()).chain(tenants.filter(move |_| kind != Kind::Set).map(Some))
 }
 
 /// The explanation for a call, a block or a prepared text that was followed.
@@ -152,6 +161,7 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
         };
         take(Input {
             file: &planned.source.file,
+            tenant: planned.source.tenant.as_deref(),
             position,
             text,
             dialect,

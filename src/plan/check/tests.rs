@@ -19,6 +19,7 @@ fn rolling_plan() -> Plan {
         v: 1,
         server_version: "10.11.19".to_owned(),
         statements: vec![serde_json::from_value(statement).unwrap()],
+        files: Default::default(),
         left_out: 0,
         passes: Vec::new(),
         nodes: Vec::new(),

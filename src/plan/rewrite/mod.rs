@@ -1,5 +1,6 @@
 //! Statements that run in the place of the user's. Each comes from a list of what is known to leave the same table and rows.
 
+pub(crate) mod constant_functions;
 pub(crate) mod create_select;
 pub(crate) mod deterministic;
 pub(crate) mod keep_dropped;

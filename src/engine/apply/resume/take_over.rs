@@ -23,6 +23,7 @@ use crate::engine::runtime::open_run::refuse_open;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
+use crate::plan::files::progress::{Reached, records};
 use crate::report::track::{Board, Leg, legs};
 use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
 
@@ -122,7 +123,7 @@ struct PickedUp {
 }
 
 /// Reads what another process left, and sees that its nodes can be given back with the nodes and the balancers of this
-/// configuration; where the run goes on, also that it can drain more of them. Changes nothing.
+/// configuration; where the run goes on, also that it can drain more of them. Changes no schema of a user.
 async fn pick_up(
     found: &FoundRun,
     gone: &LostMembers,
@@ -136,6 +137,12 @@ async fn pick_up(
     are_away(&gone.nodes, connector).await?;
     for node in &left.plan.nodes {
         connector.node(node)?;
+    }
+    if !left.plan.files.all.is_empty() {
+        // Without its table the run could never be closed.
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        journal.create_applied_files().await?;
+        journal.close().await;
     }
     let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), left.plan.policy.min_serving)?;
     fleet.give_up(&gone.balancers, &left.rotation.values().chain(&lost).collect::<Vec<_>>())?;
@@ -223,11 +230,13 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
         session::close(&mut cx, wrong.is_none()).await;
     }
     cx.close_sessions().await;
-    let writer = cx.run.writer;
+    let mut writer = cx.run.writer;
     if let Some(wrong) = wrong {
         let wrong = Failure::refused(sentence(format!("The run cannot be closed: {wrong}")));
         return Err(writer.leave_open(&found.run, wrong.next("schema resume")).await);
     }
+    // What the person has done to the last pass is not known.
+    writer.record_at_the_end(records(&plan, Reached::Within(state.pass)));
     writer.forget().await?;
     Ok(Some(found.run.id))
 }

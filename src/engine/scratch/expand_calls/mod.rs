@@ -21,9 +21,9 @@ use crate::ddl::ast::{Body, Class, Kind, Scope, Statement};
 use crate::ddl::model::Settings;
 use crate::dml::{Name, Routine, SessionUse, called, with_quoted_target};
 use crate::failure::sentence;
-use crate::migration::{Direction, Migration, Run, Runs, Text};
+use crate::migration::{Direction, Run, Runs, Text};
 use crate::plan::{ONE_TRANSACTION, StatementRole, beyond_reading, role, routine};
-use crate::sql::{self, Block, Dialect, ProgramStatement, Source, Step, Token, program, quote_text, text_of, tokens};
+use crate::sql::{self, Block, Dialect, ProgramStatement, Step, Token, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
 const ANSWER: &str = "@galera_schema_answer";
@@ -55,22 +55,25 @@ pub(crate) async fn expand_calls(
     let mut statements = Vec::new();
     let mut current = database.map(ToOwned::to_owned);
     for (number, text) in texts.iter().enumerate() {
-        let source = Source::new(&text.bytes);
-        // What cannot be read is reported when the statements are analyzed.
-        let _ = Migration::read(&text.name, source.text(), dialect).each(way, &source, |statement| {
-            if let Some(database) = &statement.database {
-                current = Some(database.to_string());
-            }
-            statements.push(SourceStatement {
-                text: number,
-                offset: statement.offset,
-                kind: crate::ddl::parse(statement.text, statement.dialect).kind,
-                sql: statement.text.to_owned(),
-                database: current.clone(),
-                dialect: statement.dialect,
+        // One with several databases has no calls, and leaves the same tables whichever comes first.
+        for begins in (0..text.databases.len().max(1)).map(|at| text.databases.get(at)) {
+            current = begins.cloned().or(current);
+            // What cannot be read is reported when the statements are analyzed.
+            let _ = text.each(way, dialect, |statement| {
+                if let Some(database) = &statement.database {
+                    current = Some(database.to_string());
+                }
+                statements.push(SourceStatement {
+                    text: number,
+                    offset: statement.offset,
+                    kind: crate::ddl::parse(statement.text, statement.dialect).kind,
+                    sql: statement.text.to_owned(),
+                    database: current.clone(),
+                    dialect: statement.dialect,
+                });
+                Ok(())
             });
-            Ok(())
-        });
+        }
     }
     if !statements.iter().any(SourceStatement::hides) {
         return Ok(());

@@ -1,0 +1,146 @@
+//! Which files of a folder are its migrations, and in which order they run.
+
+use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version};
+use super::other_languages::program;
+
+/// A folder of migrations. Files are given by their paths within it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Folder<'a> {
+    /// The up migrations, in order.
+    pub(crate) files: Vec<&'a str>,
+    /// SQL files that are no part of that order: dumps, seeds, callbacks.
+    pub(crate) left_out: Vec<&'a str>,
+}
+
+impl<'a> Folder<'a> {
+    /// Orders the files of a folder.
+    ///
+    /// # Errors
+    /// Why they have no one order, with the files concerned.
+    pub(crate) fn of(names: &[&'a str]) -> Result<Self, String> {
+        let (sql, others): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| is_sql(name));
+        // Tools keep notes in JSON and YAML beside the migrations.
+        let is_code = |name: &&&str| {
+            program(name).is_some_and(|program| !matches!(program.language, "JSON" | "YAML"))
+                && name.rsplit_once('.').is_some_and(|(stem, _)| is_versioned(&in_folder(stem)))
+        };
+        if let Some(name) = others.iter().find(is_code) {
+            return Err(format!(
+                "`{name}` is a migration that only its framework can run. Use `schema migrate -- COMMAND`."
+            ));
+        }
+        let mut up: Vec<&str> = sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down).collect();
+        up.sort_unstable();
+        let files = the_history(&up)?;
+        for pair in files.windows(2) {
+            if Rank::of(unpacked(pair[0])).collides(&Rank::of(unpacked(pair[1]))) {
+                return Err(format!("`{}` and `{}` have the same version. Rename the newer one.", pair[0], pair[1]));
+            }
+        }
+        let ordered: std::collections::HashSet<&str> = files.iter().copied().collect();
+        up.retain(|name| !ordered.contains(name));
+        Ok(Self { files, left_out: up })
+    }
+}
+
+/// The files that count versions. Of several such series the one counts whose names begin with the version, in the folder itself.
+fn the_history<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> {
+    let paths: Vec<String> = names.iter().map(|name| in_folder(unpacked(name))).collect();
+    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+    let mut found: Vec<Vec<usize>> =
+        histories(&paths).into_iter().map(|steps| steps.iter().map(|step| step.file).collect()).collect();
+    found.retain(|files| is_versioned(paths[files[0]]) || names_its_version(paths[files[0]]));
+    let preferred: [&dyn Fn(usize) -> bool; 3] =
+        [&|file| is_versioned(paths[file]), &|file| !Rank::of(unpacked(names[file])).is_baseline, &|file| {
+            names[file].matches('/').count() == depth(paths[file])
+        }];
+    for is_preferred in preferred {
+        if found.iter().any(|files| is_preferred(files[0])) {
+            found.retain(|files| is_preferred(files[0]));
+        }
+    }
+    match found.as_slice() {
+        [] if names.is_empty() => Err("There is no SQL file in it.".to_owned()),
+        [] => Err(format!(
+            "The names of its files, such as `{}`, give no order. Begin each with a number, or name the files one by one.",
+            names[0]
+        )),
+        [files] => Ok(files.iter().map(|file| names[*file]).collect()),
+        [one, other, ..] => Err(format!(
+            "`{}` and `{}` count their versions separately. Name the folder of one of them.",
+            names[one[0]], names[other[0]]
+        )),
+    }
+}
+
+fn is_sql(name: &str) -> bool {
+    unpacked(name).rsplit_once('.').is_some_and(|(_, ending)| ending.eq_ignore_ascii_case("sql"))
+}
+
+fn unpacked(name: &str) -> &str {
+    name.strip_suffix(".gz").unwrap_or(name)
+}
+
+/// What the journal calls a file. `is_in_folder`: `path` is its path within a folder of migrations. Of a file that is named by itself
+/// the folder counts only where that holds the version: `20260101_orders/up.sql`.
+pub(crate) fn name_of(path: &str, is_in_folder: bool) -> &str {
+    let path = unpacked(path);
+    let last = |parts: usize| path.rmatch_indices('/').nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..]);
+    match is_in_folder {
+        true => path,
+        false if !is_versioned(last(1)) && is_versioned(last(2)) => last(2),
+        false => last(1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ordered(names: &str) -> Result<String, String> {
+        let folder = Folder::of(&names.split_whitespace().collect::<Vec<_>>())?;
+        Ok(format!("{} | {}", folder.files.join(" "), folder.left_out.join(" ")).trim().to_owned())
+    }
+
+    #[test]
+    fn files_run_in_the_order_of_their_framework() {
+        for (names, expected) in [
+            ("V10__c.sql R__v.sql V2__b.SQL U2__b.sql README.md", "V2__b.SQL V10__c.sql R__v.sql |"),
+            ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz | afterMigrate.sql"),
+            ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql V3__b.sql | B2__all.sql"),
+            ("2_b.up.sql 1_a.down.sql 1_a.up.sql schema-2.sql", "1_a.up.sql 2_b.up.sql | schema-2.sql"),
+            ("20_b/up.sql 20_b/down.sql 3_a/up.sql", "3_a/up.sql 20_b/up.sql |"),
+            ("1.1/b.sql 1.1/a.sql 1.0/z.sql", "1.0/z.sql 1.1/a.sql 1.1/b.sql |"),
+            ("0007_a.sql old/0001_a.sql meta/0007_snapshot.json embed.go", "0007_a.sql | old/0001_a.sql"),
+            ("up-1.10.sql up-1.9.sql", "up-1.9.sql up-1.10.sql |"),
+        ] {
+            assert_eq!(ordered(names).as_deref(), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn a_folder_without_one_order_is_refused() {
+        for (names, expected) in [
+            ("V1__a.sql V1.0__b.sql", "`V1.0__b.sql` and `V1__a.sql` have the same version"),
+            ("01_a.sql 1_b.sql", "`01_a.sql` and `1_b.sql` have the same version"),
+            ("mysql/1_a.sql sqlite/1_a.sql", "`mysql/1_a.sql` and `sqlite/1_a.sql` count"),
+            ("1_a.sql 2_b.go", "`2_b.go` is a migration"),
+            ("V1__a.sql V2__b.java", "`V2__b.java` is a migration"),
+            ("tables.sql views.sql", "give no order"),
+            ("notes.txt", "no SQL file"),
+        ] {
+            assert!(ordered(names).as_ref().is_err_and(|why| why.contains(expected)), "{names}: {:?}", ordered(names));
+        }
+    }
+
+    #[test]
+    fn a_named_file_has_the_name_that_it_has_in_its_folder() {
+        for (path, name) in [
+            ("/builds/17/V2__bonus.sql", "V2__bonus.sql"),
+            ("db/20260101_orders/up.sql", "20260101_orders/up.sql"),
+            ("db/fix.sql.gz", "fix.sql"),
+        ] {
+            assert_eq!(name_of(path, false), name);
+        }
+    }
+}

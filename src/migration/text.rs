@@ -1,0 +1,107 @@
+//! A text that is to be planned, and what is known of it beside its bytes.
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+
+use super::{Direction, Migration, Unreadable};
+use crate::sql::{Dialect, Source, Statement};
+
+/// A text with statements.
+#[derive(Clone, Debug)]
+pub struct Text {
+    /// How messages call it: a path, `-`, or `-e`.
+    pub name: String,
+    /// What stands in it.
+    pub bytes: Vec<u8>,
+    /// How the journal knows it, where it is a file.
+    pub id: Option<FileId>,
+    /// The databases that it begins in: each statement runs in all of them before the next one. Without any it goes on where the
+    /// text before it has ended.
+    pub databases: Vec<String>,
+    /// What its calls, blocks and prepared texts run, by the offset of the statement. A server has to be asked for that.
+    pub runs: BTreeMap<usize, Runs>,
+}
+
+impl Text {
+    /// A text of which nothing was asked yet.
+    pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> Self {
+        Self { name: name.into(), bytes: bytes.into(), id: None, databases: Vec::new(), runs: BTreeMap::new() }
+    }
+
+    /// Gives the statements of one way, and says how many belong to the other one.
+    ///
+    /// # Errors
+    /// As [`Migration::each`].
+    pub(crate) fn each(
+        &self,
+        way: Direction,
+        dialect: Dialect,
+        visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
+    ) -> Result<usize, Unreadable> {
+        let source = Source::new(&self.bytes);
+        Migration::read(&self.name, source.text(), dialect).each(way, &source, visit)
+    }
+}
+
+/// A file as the journal knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileId {
+    /// Its path within its folder of migrations, with `/` between the parts.
+    pub name: String,
+    /// The SHA-256 of its text. Journals hold it, so what goes into it must never change.
+    pub checksum: String,
+}
+
+impl FileId {
+    /// The encoding and the line ends do not count: git and editors change them.
+    pub(crate) fn new(name: impl Into<String>, bytes: &[u8]) -> Self {
+        let source = Source::new(bytes);
+        let mut hash = Sha256::new();
+        let text = source.text().trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+        for line in text.lines().flat_map(|line| line.split('\r')) {
+            hash.update(line);
+            hash.update("\n");
+        }
+        Self { name: name.into(), checksum: format!("{:x}", hash.finalize()) }
+    }
+}
+
+/// What a statement runs that does not say so itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Runs {
+    /// These statements, in this order.
+    Statements(Vec<Run>),
+    /// It is not known which way it belongs to: why, and what to do.
+    Unclear(String),
+}
+
+/// A statement that a call, a block or a prepared text runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Run {
+    /// Its text. `None` stands at the end, where only steps are left.
+    pub sql: Option<String>,
+    /// Its default database.
+    pub database: Option<String>,
+    /// What the session runs before it, each with its default database: variables are set, and conditions are asked again.
+    pub steps: Vec<(Option<String>, String)>,
+    /// The procedures that it calls, by `database.name` in lower case: their CREATE statements, and how these are read.
+    pub procedures: BTreeMap<String, (String, Dialect)>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checksum_does_not_depend_on_how_the_file_was_saved() {
+        let checksum = |bytes: &[u8]| FileId::new("a.sql", bytes).checksum;
+        // printf 'DO 1;\nDO 2;\n' | sha256sum
+        let plain = "50d7a5ce553196eb7820de42d32f96aa47416b8bd6c79889898ab578c979171b";
+        let utf16: Vec<u8> = "\u{feff}DO 1;\r\nDO 2;".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [&b"DO 1;\nDO 2;\n"[..], b"DO 1;\r\nDO 2;\r\n\r\n", b"\xef\xbb\xbfDO 1;\rDO 2;", &utf16] {
+            assert_eq!(checksum(bytes), plain);
+        }
+        assert_ne!(checksum(b"DO 1;\n\nDO 2;\n"), plain);
+    }
+}

@@ -1,0 +1,69 @@
+//! The files that a database has, by the journal's records.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use super::planned::FileState;
+use crate::migration::{FileId, Rank};
+
+/// What one run has recorded of one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Record {
+    pub(crate) id: FileId,
+    pub(crate) state: FileState,
+    pub(crate) in_folder: bool,
+    pub(crate) run: String,
+    /// UTC.
+    pub(crate) at: String,
+}
+
+/// The records of one database that still hold, by name, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ledger(BTreeMap<String, Vec<Record>>);
+
+impl Ledger {
+    /// Adds the next record.
+    pub(crate) fn add(&mut self, record: Record) {
+        if matches!(record.state, FileState::Undone | FileState::Partial) {
+            let rank = Rank::of(&record.id.name);
+            // A down migration in a file of its own speaks for the file of its version.
+            let is_meant = |name: &str| {
+                same_name(name, &record.id.name)
+                    || rank.is_down && rank.compare(&Rank::of(name)) == Some(Ordering::Equal)
+            };
+            if record.state == FileState::Undone {
+                return self.0.retain(|name, _| !is_meant(name));
+            }
+            if rank.is_down {
+                for (_, records) in self.0.iter_mut().filter(|(name, _)| is_meant(name)) {
+                    records.extend(records.last().map(|up| Record { id: up.id.clone(), ..record.clone() }));
+                }
+                return;
+            }
+        }
+        self.0.entry(record.id.name.clone()).or_default().push(record);
+    }
+
+    /// The newest record of that name.
+    pub(crate) fn named(&self, name: &str) -> Option<&Record> {
+        self.0.get(name)?.last()
+    }
+
+    /// The newest record of each name.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &Record> {
+        self.0.values().filter_map(|records| records.last())
+    }
+
+    /// The newest record of this very text, wherever its folder was taken to begin. Names such as `fix.sql` are used again.
+    pub(crate) fn of_text(&self, id: &FileId) -> Option<&Record> {
+        let records = self.0.iter().filter(|(name, _)| same_name(name, &id.name)).flat_map(|(_, records)| records);
+        records.filter(|record| record.id.checksum == id.checksum).max_by_key(|record| &record.at)
+    }
+}
+
+/// Whether two names are the same, or the same but for folders before one of them.
+pub(super) fn same_name(one: &str, other: &str) -> bool {
+    let ends =
+        |long: &str, short: &str| long.strip_suffix(short).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'));
+    ends(one, other) || ends(other, one)
+}

@@ -1,0 +1,240 @@
+//! Which files are to run in one database, given what the journal has of it.
+
+use std::collections::HashSet;
+
+use super::ledger::{Ledger, Record, same_name};
+use super::planned::{FileState, PlannedFile};
+use crate::failure::Failure;
+use crate::migration::{FileId, Rank};
+
+/// Accepting this code records the new text of an applied file. It does not run again.
+pub(crate) const EDITED_FILE: &str = "edited-file";
+/// Accepting this code runs a new file that is not newer than the last applied one.
+pub(crate) const OUT_OF_ORDER: &str = "out-of-order";
+/// Accepting this code runs a file from its beginning, of which an earlier run has applied a part.
+pub(crate) const PARTLY_APPLIED: &str = "partly-applied";
+/// Accepting this code runs all files again in a database that was emptied.
+pub(crate) const START_OVER: &str = "start-over";
+/// The check that names a file which has run before.
+pub(crate) const APPLIED_BEFORE: &str = "applied-before";
+
+/// A file that may be pending.
+#[derive(Clone, Debug)]
+pub(crate) struct Candidate<'a> {
+    /// How messages call it.
+    pub(crate) path: &'a str,
+    pub(crate) id: &'a FileId,
+    pub(crate) rank: Rank,
+}
+
+/// One database, and the user's word on it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Target<'a> {
+    pub(crate) database: &'a str,
+    pub(crate) ledger: &'a Ledger,
+    pub(crate) accepted: &'a [String],
+}
+
+impl Target<'_> {
+    /// What is to be run or recorded of a folder, in order. `baseline` is the place of the last file that the database has
+    /// already. `is_emptied`: it has lost the tables that its records speak of.
+    ///
+    /// # Errors
+    /// The first file that needs a person's word (exit 3).
+    pub(crate) fn of_folder(
+        &self,
+        files: &[Candidate<'_>],
+        baseline: Option<usize>,
+        is_emptied: bool,
+    ) -> Result<Vec<PlannedFile>, Failure> {
+        if is_emptied {
+            return self.start_over(files, baseline);
+        }
+        let names: HashSet<&str> = files.iter().map(|file| file.id.name.as_str()).collect();
+        let absent = self.ledger.newest().filter(|record| !names.contains(record.id.name.as_str()));
+        let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, Rank::of(&record.id.name))).collect();
+        let records: Vec<Option<&Record>> =
+            files.iter().map(|file| self.ledger.named(&file.id.name).or_else(|| renamed(file, &absent))).collect();
+        let last = (0..files.len()).rfind(|at| records[*at].is_some() && !files[*at].rank.repeats);
+        let mut planned = Vec::new();
+        for (at, (file, record)) in files.iter().zip(records).enumerate() {
+            let (is_there, is_baseline) = (baseline.is_some_and(|baseline| at <= baseline), baseline == Some(at));
+            let runs = match record {
+                Some(record) if record.state == FileState::Partial => {
+                    !is_baseline && self.partial(file, record).map(|()| true)?
+                }
+                Some(record) if record.id.checksum == file.id.checksum => continue,
+                Some(_) if file.rank.repeats => true,
+                Some(record) => self.edited(file, record).map(|()| false)?,
+                None => {
+                    let later = last.filter(|last| *last > at).map(|last| files[last].id.name.as_str());
+                    match later.or_else(|| later_one(file, &absent)).filter(|_| !file.rank.repeats) {
+                        // Flyway's baseline is for a new database.
+                        _ if file.rank.is_baseline && self.ledger.newest().any(|one| one.in_folder) => continue,
+                        Some(later) if !is_baseline => self.out_of_order(file, later).map(|()| true)?,
+                        _ => !is_there,
+                    }
+                }
+            };
+            let state = if runs { FileState::Applied } else { FileState::Baseline };
+            let file_to_run = runs.then(|| file.path.to_owned());
+            planned.push(PlannedFile { file: file_to_run, ..PlannedFile::new(self.database, file.id, true, state) });
+        }
+        Ok(planned)
+    }
+
+    /// Whether `--once` lets a file run that was named by itself.
+    ///
+    /// # Errors
+    /// As [`Target::of_folder`].
+    pub(crate) fn runs_once(&self, file: &Candidate<'_>) -> Result<bool, Failure> {
+        let has_version = || file.rank.collides(&file.rank);
+        match self.ledger.of_text(file.id).or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version())) {
+            None => Ok(true),
+            Some(record) if record.state == FileState::Partial => self.partial(file, record).map(|()| true),
+            Some(record) if record.id.checksum == file.id.checksum => Ok(false),
+            Some(record) => self.edited(file, record).map(|()| false),
+        }
+    }
+
+    fn start_over(&self, files: &[Candidate<'_>], baseline: Option<usize>) -> Result<Vec<PlannedFile>, Failure> {
+        let text = format!("The journal has files as applied to `{}`, and that has no table.", self.database);
+        self.unless_accepted(START_OVER, &text, "runs all files again")?;
+        let undo = |record: &Record| PlannedFile::new(self.database, &record.id, record.in_folder, FileState::Undone);
+        let anew = Target { ledger: &Ledger::default(), ..*self }.of_folder(files, baseline, false)?;
+        Ok(self.ledger.newest().map(undo).chain(anew).collect())
+    }
+
+    fn partial(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
+        let text = format!(
+            "Run {} has applied only a part of `{}` to `{}`. `schema history {}` shows which.",
+            record.run, file.path, self.database, record.run
+        );
+        let by_hand = format!("If you have applied the rest by hand, `--baseline {}` records it.", file.path);
+        self.unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
+            .map_err(|failure| failure.hint(by_hand))
+    }
+
+    fn edited(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
+        let text = format!(
+            "`{}` was edited after it was applied to `{}` at {} UTC. Restore it, and put the change into a new file.",
+            file.path, self.database, record.at
+        );
+        self.unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
+    }
+
+    fn out_of_order(&self, file: &Candidate<'_>, later: &str) -> Result<(), Failure> {
+        let text = format!(
+            "`{}` has not run in `{}`, and is not newer than `{later}`, which has. Give it a newer version.",
+            file.path, self.database
+        );
+        self.unless_accepted(OUT_OF_ORDER, &text, "runs it now")
+    }
+
+    fn unless_accepted(&self, code: &str, text: &str, then: &str) -> Result<(), Failure> {
+        if self.accepted.iter().any(|accepted| accepted == code) {
+            return Ok(());
+        }
+        Err(Failure::refused(format!("{text} Nothing was changed.")).hint(format!("`--accept {code}` {then}.")))
+    }
+}
+
+/// The record of a file that has another name now, or lies in another subfolder.
+fn renamed<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a Record> {
+    let is_it = |(record, rank): &&(&Record, Rank)| {
+        record.id.checksum == file.id.checksum
+            && (rank.collides(&file.rank) || same_name(&record.id.name, &file.id.name))
+    };
+    absent.iter().find(is_it).map(|(record, _)| *record)
+}
+
+/// An applied file that the folder has no more, and that this one does not come after.
+fn later_one<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a str> {
+    let is_later =
+        |rank: &Rank| rank.collides(&file.rank) || rank.compare(&file.rank).is_some_and(|order| order.is_gt());
+    absent.iter().find(|(record, rank)| record.in_folder && is_later(rank)).map(|(record, _)| record.id.name.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `name`, or `name=text` where the text is another than the usual one.
+    fn id(word: &str) -> FileId {
+        let (name, text) = word.split_once('=').unwrap_or((word, "DO 1"));
+        FileId::new(name, text.as_bytes())
+    }
+
+    /// Records are files with `:state` after them. Of the plan, `+` runs, `=` is only recorded, and `-` is undone.
+    fn pending(records: &str, folder: &str, options: &str) -> Result<String, String> {
+        let mut ledger = Ledger::default();
+        for word in records.split_whitespace() {
+            let (file, state) = word.split_once(':').unwrap_or((word, "applied"));
+            ledger.add(Record {
+                id: id(file),
+                state: state.into(),
+                in_folder: true,
+                run: "7".into(),
+                at: "noon".into(),
+            });
+        }
+        let ids: Vec<FileId> = folder.split_whitespace().map(id).collect();
+        let files: Vec<Candidate<'_>> =
+            ids.iter().map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name) }).collect();
+        let accepted: Vec<String> = options.split_whitespace().map(ToOwned::to_owned).collect();
+        let baseline = ids.iter().position(|id| accepted.contains(&id.name));
+        let target = Target { database: "shop", ledger: &ledger, accepted: &accepted };
+        let planned =
+            target.of_folder(&files, baseline, options.contains("emptied")).map_err(|failure| failure.to_string())?;
+        let word = |file: &PlannedFile| match (file.state, &file.file) {
+            (FileState::Undone, _) => format!("-{}", file.name),
+            (_, Some(_)) => format!("+{}", file.name),
+            (_, None) => format!("={}", file.name),
+        };
+        Ok(planned.iter().map(word).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn what_has_not_run_is_pending() {
+        for (records, folder, options, expected) in [
+            ("", "1_a 2_b", "", "+1_a +2_b"),
+            ("1_a 2_b", "1_a 2_b", "", ""),
+            ("1_a 2_b 3_c", "2_b", "", ""),
+            ("1_a", "1_renamed 2_b", "", "+2_b"),
+            ("V1__a", "sub/V1__a sub/V2__b", "", "+sub/V2__b"),
+            ("V1__a R__v", "V1__a V2__b R__v", "", "+V2__b"),
+            ("V1__a R__v", "V1__a R__v=new R__w", "", "+R__v +R__w"),
+            ("V1__a V2__b", "B2__all V3__c", "", "+V3__c"),
+            ("1_a 2_b 2_b:undone", "1_a 2_b", "", "+2_b"),
+            ("V1__a V2__b U2__b=down:undone", "V1__a V2__b", "", "+V2__b"),
+            ("", "1_a 2_b 3_c", "2_b", "=1_a =2_b +3_c"),
+            ("1_a 2_b:baseline", "1_a 2_b 3_c", "2_b", "+3_c"),
+            ("1_a:partial", "1_a 2_b", "1_a", "=1_a +2_b"),
+            ("1_a:partial", "1_a=fixed", PARTLY_APPLIED, "+1_a"),
+            ("1_a", "1_a=edited", EDITED_FILE, "=1_a"),
+            ("1_a 3_c", "1_a 2_b 3_c", OUT_OF_ORDER, "+2_b"),
+            ("1_a 2_b", "1_a", "emptied start-over", "-1_a -2_b +1_a"),
+        ] {
+            assert_eq!(pending(records, folder, options).as_deref(), Ok(expected), "{records} / {folder}");
+        }
+    }
+
+    #[test]
+    fn what_needs_a_word_is_refused_with_its_name() {
+        for (records, folder, options, name, code) in [
+            ("1_a", "1_a=edited", "", "`1_a`", EDITED_FILE),
+            // A pipeline may pass the same baseline for ever.
+            ("1_a 3_c", "1_a=edited 3_c", "3_c", "`1_a`", EDITED_FILE),
+            ("1_a 3_c", "1_a 2_b 3_c", "3_c", "`2_b`", OUT_OF_ORDER),
+            ("1_a 3_c", "1_a 2_b", "", "`3_c`", OUT_OF_ORDER),
+            ("1_a", "1_b=other", "", "`1_b`", OUT_OF_ORDER),
+            ("1_a:partial", "1_a", "", "`1_a`", PARTLY_APPLIED),
+            ("V1__a U1__a=down:partial", "V1__a", "", "`V1__a`", PARTLY_APPLIED),
+            ("1_a:of_tomorrow", "1_a", "", "`1_a`", PARTLY_APPLIED),
+            ("1_a", "1_a", "emptied", "`shop`", START_OVER),
+        ] {
+            let refusal = pending(records, folder, options).unwrap_err();
+            assert!(refusal.contains(name) && refusal.contains(code), "{records} / {folder}: {refusal}");
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Folders of migrations: each file runs once in each database.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::Stdio;
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::running::assert_all_home;
+use crate::support::{Ran, database, program, schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("folders::each_file_runs_once", each_file_runs_once),
+        trial("folders::what_needs_a_word_is_refused", what_needs_a_word_is_refused),
+        trial("folders::a_named_file_that_has_run_is_named", a_named_file_that_has_run_is_named),
+        trial("folders::an_aborted_run_records_what_stays", an_aborted_run_records_what_stays),
+        trial("folders::killed_at_twenty_moments", killed_at_twenty_moments),
+        trial("folders::tenants_share_the_drains", tenants_share_the_drains),
+        trial("folders::each_tenant_has_a_session_of_its_own", each_tenant_has_a_session_of_its_own),
+    ]
+}
+
+const COUPONS: (&str, &str) =
+    ("V1__coupons.sql", "CREATE TABLE coupon (id INT PRIMARY KEY, credit INT);\nINSERT INTO coupon VALUES (1, 100);\n");
+const BONUS: (&str, &str) = ("V2__bonus.sql", "UPDATE coupon SET credit = credit + 10;\n");
+const DOUBLE: (&str, &str) = ("V10__double.sql", "UPDATE coupon SET credit = credit * 2;\n");
+
+struct Folder(TempDir);
+
+impl Folder {
+    fn of(files: &[(&str, &str)]) -> Self {
+        let folder = Self(tempfile::tempdir().unwrap());
+        files.iter().for_each(|file| drop(folder.write(*file)));
+        folder
+    }
+
+    fn write(&self, (name, text): (&str, &str)) -> String {
+        let path = self.0.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    }
+
+    fn path(&self) -> &str {
+        self.0.path().to_str().unwrap()
+    }
+
+    fn apply(&self, sandbox: &Sandbox, options: &[&str]) -> Ran {
+        in_shop(sandbox, &[&["apply", self.path()], options].concat())
+    }
+}
+
+fn in_shop(sandbox: &Sandbox, arguments: &[&str]) -> Ran {
+    schema(sandbox, &[arguments, &["--database", "shop"]].concat())
+}
+
+async fn value(sandbox: &Sandbox, query: &str) -> Result<String, Error> {
+    let sql = format!("set statement wsrep_sync_wait = 1 for {query}");
+    Ok(sandbox.nodes()[0].value(&sql).await?.unwrap_or_default())
+}
+
+async fn credit(sandbox: &Sandbox) -> Result<String, Error> {
+    value(sandbox, "select credit from shop.coupon").await
+}
+
+#[track_caller]
+fn assert_says(ran: &Ran, words: &[&str]) {
+    let said = format!("{}{}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.iter().all(|word| said.contains(word)), "{words:?} in:\n{}{}", ran.stdout, ran.stderr);
+}
+
+async fn each_file_runs_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let folder = Folder::of(&[COUPONS, BONUS, DOUBLE]);
+    let plan = in_shop(&sandbox, &["plan", folder.path()]).expect_code(0);
+    assert_says(&plan, &["Pending in shop: V1__coupons.sql, V2__bonus.sql, V10__double.sql."]);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    folder.write((BONUS.0, &BONUS.1.replace('\n', "\r\n")));
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    assert_eq!(credit(&sandbox).await?, "220");
+
+    // A saved plan is good for one run.
+    let saved = sandbox.dir().join("folder-plan.json");
+    let saved = saved.to_str().unwrap();
+    folder.write(("V11__again.sql", BONUS.1));
+    in_shop(&sandbox, &["plan", folder.path(), "--out", saved]).expect_code(0);
+    schema(&sandbox, &["apply", "--plan", saved]).expect_code(0);
+    assert_says(&schema(&sandbox, &["apply", "--plan", saved]).expect_code(3), &["stale", "V11__again.sql"]);
+    assert_eq!(credit(&sandbox).await?, "230");
+
+    folder.write(("V12__nothing.sql", "-- This release needs no change.\n"));
+    in_shop(&sandbox, &["plan", folder.path(), "--out", saved]).expect_code(0);
+    schema(&sandbox, &["apply", "--plan", saved]).expect_code(0);
+    let plan = in_shop(&sandbox, &["plan", folder.path(), "--format", "json"]).expect_code(0);
+    let plan: Value = serde_json::from_str(&plan.stdout).unwrap();
+    assert_eq!((&plan["statements"], &plan["files"]), (&Value::Array(Vec::new()), &Value::Null));
+    let records = "select group_concat(name order by f.token, place) from galera_schema.applied_file f join galera_schema.run on run = id";
+    assert_eq!(
+        value(&sandbox, records).await?,
+        "V1__coupons.sql,V2__bonus.sql,V10__double.sql,V11__again.sql,V12__nothing.sql"
+    );
+
+    let down = folder.write(("U11__again.sql", "UPDATE coupon SET credit = 0"));
+    in_shop(&sandbox, &["apply", "--down", &down]).expect_code(0);
+    folder.apply(&sandbox, &["--accept", "out-of-order"]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "10");
+    Ok(())
+}
+
+async fn what_needs_a_word_is_refused() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let node = &sandbox.nodes()[0];
+    node.execute_in("shop", &format!("{} create table flyway_schema_history (id int primary key)", COUPONS.1)).await?;
+    let folder = Folder::of(&[COUPONS, DOUBLE]);
+    let refused = |words: &[&str]| assert_says(&folder.apply(&sandbox, &[]).expect_code(3), words);
+    refused(&["flyway_schema_history", "schema migrate"]);
+    node.execute("drop table shop.flyway_schema_history").await?;
+    folder.apply(&sandbox, &["--baseline", COUPONS.0]).expect_code(0);
+
+    folder.write((DOUBLE.0, "UPDATE coupon SET credit = credit * 3;"));
+    refused(&["V10__double.sql", "was edited"]);
+    folder.write(DOUBLE);
+    let twin = folder.write(("V10.0__twin.sql", BONUS.1));
+    refused(&["V10__double.sql", "V10.0__twin.sql", "same version"]);
+    std::fs::remove_file(twin).unwrap();
+    folder.write(BONUS);
+    refused(&["V2__bonus.sql", "--accept out-of-order"]);
+    assert_eq!(credit(&sandbox).await?, "200");
+    folder.apply(&sandbox, &["--accept", "out-of-order"]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "210");
+
+    folder.write(("V11__notes.sql", "CREATE TABLE note (id INT PRIMARY KEY)"));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    database(&sandbox, "shop").await;
+    refused(&["has no table", "--accept start-over"]);
+    folder.apply(&sandbox, &["--accept", "start-over"]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "220");
+    assert_says(&schema(&sandbox, &["apply", folder.path()]).expect_code(2), &["--database"]);
+    Ok(())
+}
+
+async fn a_named_file_that_has_run_is_named() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let folder = Folder::of(&[COUPONS]);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    let bonus = folder.write(BONUS);
+    let first = in_shop(&sandbox, &["apply", &bonus]).expect_code(0);
+    assert!(!first.stderr.contains("before"), "{}", first.stderr);
+    in_shop(&sandbox, &["apply", "--once", &bonus]).expect_code(0);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "110");
+    assert_says(
+        &in_shop(&sandbox, &["apply", "--yes", &bonus]).expect_code(0),
+        &["V2__bonus.sql` has run before in `shop`"],
+    );
+    assert_eq!(credit(&sandbox).await?, "120");
+
+    // It says itself where it runs.
+    let qualified = folder.write(("V3__qualified.sql", "UPDATE shop.coupon SET credit = credit + 1"));
+    for _ in 0..2 {
+        schema(&sandbox, &["apply", "--once", &qualified]).expect_code(0);
+    }
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "121");
+    Ok(())
+}
+
+async fn an_aborted_run_records_what_stays() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let fails = ("V3__fails.sql", "UPDATE coupon SET credit = credit + 1; INSERT INTO coupon VALUES (1, 0);");
+    let folder = Folder::of(&[COUPONS, BONUS, fails, DOUBLE]);
+    folder.apply(&sandbox, &[]).expect_code(6);
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["only a part", "V3__fails.sql"]);
+    folder.apply(&sandbox, &["--baseline", fails.0]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "222");
+    Ok(())
+}
+
+/// Starts the command, and kills it after so many events and microseconds. Whether it was still running.
+fn kill_after(config: &Path, folder: &Folder, events: usize, micros: u64) -> bool {
+    let mut command = program();
+    command.arg("--config").arg(config).args(["apply", "--format", "ndjson", "--database", "shop", folder.path()]);
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    lines.by_ref().skip_while(|line| !line.contains("\"run_started\"")).take(events).for_each(drop);
+    std::thread::sleep(std::time::Duration::from_micros(micros));
+    child.kill().unwrap();
+    child.wait().unwrap().code().is_none()
+}
+
+/// Nothing but the same command is ever started, as a job that is retried does.
+async fn killed_at_twenty_moments() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    sandbox.nodes()[0].execute("create table shop.ran (id int primary key auto_increment, file int)").await?;
+    let folder = Folder::of(&[]);
+    let add = |file: usize| {
+        let sql = format!(
+            "INSERT INTO ran (file) VALUES ({file}); CREATE TABLE t{file} (id INT PRIMARY KEY); INSERT INTO t{file} VALUES (1); ALTER \
+             TABLE t{file} ADD a INT"
+        );
+        folder.write((&format!("{file}_step.sql"), &sql));
+    };
+    let mut kills = 0;
+    for file in 1..=30 {
+        add(file);
+        // Each start has a new file, so none is over before its kill; the moments go round the steps of a run.
+        if file > 10 {
+            kills += usize::from(kill_after(&sandbox.schema_toml(), &folder, 1 + file % 5, 977 * (file as u64 % 13)));
+        }
+    }
+    assert!(kills >= 15, "only {kills} starts were killed");
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(value(&sandbox, "select concat(count(*), ' ', count(distinct file)) from shop.ran").await?, "30 30");
+    let records =
+        "select concat(count(*), ' ', count(distinct name)) from galera_schema.applied_file where state = 'applied'";
+    assert_eq!(value(&sandbox, records).await?, "30 30");
+    Ok(())
+}
+
+async fn tenants(sandbox: &Sandbox, count: usize) -> Result<(), Error> {
+    for number in 1..=count {
+        let name = format!("shop_{number}");
+        database(sandbox, &name).await;
+        let made = format!("create table item (id int primary key, n int); insert into item values ({number}, 0)");
+        sandbox.nodes()[0].execute_in(&name, &made).await?;
+    }
+    Ok(())
+}
+
+async fn tenants_share_the_drains() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tenants(&sandbox, 5).await?;
+    database(&sandbox, "blog").await;
+    let folder = Folder::of(&[("1_count.sql", "UPDATE item SET n = n + 1")]);
+    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_[1-4]"]).expect_code(0);
+    sandbox.nodes()[0].execute("alter table shop_3.item add extra int").await?;
+    folder
+        .write(("2_index.sql", "UPDATE item SET n = n + 10; CREATE INDEX by_n ON item (n); UPDATE item SET n = n * 2"));
+    let all = [folder.path(), "--databases", "shop_*", "--method", "rsu"];
+    let differs = "`item` is not the same in shop_3 as in shop_1";
+
+    let plan = schema(&sandbox, &[&["plan"], &all[..]].concat()).expect_code(0);
+    assert_says(&plan, &["Pending in 5 databases", differs]);
+    assert_eq!(plan.stdout.lines().filter(|line| line.contains("ROWS")).count(), 3, "{}", plan.stdout);
+    let ran = schema(&sandbox, &[&["apply", "--format", "ndjson"], &all[..]].concat()).expect_code(0);
+    assert_eq!(ran.stdout.matches("\"kind\":\"drained\"").count(), 3, "{}", ran.stdout);
+    assert!(ran.stdout.find(differs).unwrap() < ran.stdout.find("run_started").unwrap());
+    for number in 1..=5 {
+        let query = format!("select n from shop_{number}.item force index (by_n)");
+        assert_eq!(value(&sandbox, &query).await?, "22", "{query}");
+    }
+    assert_all_home(&sandbox).await;
+
+    let refused =
+        schema(&sandbox, &["apply", "--databases", "shop_*", "-e", "ALTER TABLE item ADD extra INT"]).expect_code(3);
+    assert_says(&refused, &["Statement 3 (-e:1) in shop_3"]);
+    assert_says(&schema(&sandbox, &["plan", folder.path(), "--databases", "shpo_*"]).expect_code(2), &["shpo_*"]);
+    Ok(())
+}
+
+async fn each_tenant_has_a_session_of_its_own() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tenants(&sandbox, 3).await?;
+    let own = "SELECT id INTO @id FROM item WHERE id <> 2;
+        UPDATE item SET n = IFNULL(@id, 9) + 10 * @@foreign_key_checks + 100 * (@@sql_mode <> '');
+        SET NAMES latin1, foreign_key_checks = 0, sql_mode = '', time_zone = '+03:00';
+        SET @sql = CONCAT('ALTER TABLE item COMMENT ', QUOTE(DATABASE())); EXECUTE IMMEDIATE @sql";
+    let shared = "SET @old = @@unique_checks, unique_checks = 0; UPDATE item SET n = n + 1000 * @@unique_checks;
+        SET unique_checks = @old; UPDATE item SET n = n + 10000 * (@@unique_checks AND @@foreign_key_checks AND @id IS NULL);
+        ALTER TABLE item ADD größe TIMESTAMP NULL DEFAULT '2026-01-01'";
+    let folder = Folder::of(&[("1_own.sql", own), ("2_shared.sql", shared)]);
+    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_*"]).expect_code(0);
+    for (name, n) in [("shop_1", 10111), ("shop_2", 10119), ("shop_3", 10113)] {
+        let query = format!(
+            "select concat(n, table_comment) from {name}.item, information_schema.tables where table_schema = '{name}' and größe is not null"
+        );
+        assert_eq!(value(&sandbox, &query).await?, format!("{n}{name}"));
+    }
+    Ok(())
+}
