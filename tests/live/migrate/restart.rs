@@ -37,8 +37,9 @@ async fn after_row_changes_and_an_implicit_index() -> Result<(), Error> {
     let refused = start(&sandbox, &[], &script(&sandbox, "rows_between", sql)).expect_code(1);
     follow_next(&refused.stderr).expect_code(0);
     assert_eq!(columns(&sandbox, "rows_between", "book").await?, "id*,shelf_id");
-    let rows = "select concat(size, ' ', (select count(*) from rows_between.book)) from rows_between.shelf";
-    assert_eq!(sandbox.nodes()[0].value(rows).await?.as_deref(), Some("21 1"));
+    // The first id is 1, 2 or 3, by the node's place in the cluster.
+    let rows = "select group_concat(size - book.id) from rows_between.shelf, rows_between.book";
+    assert_eq!(sandbox.nodes()[0].value(rows).await?.as_deref(), Some("20"));
     Ok(())
 }
 

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
-use galera_schema::sandbox::{Error, Sandbox};
+use galera_schema::sandbox::{Error, Node, Sandbox};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use super::cases::{config, set_up};
 use super::{Release, fixtures};
-use crate::support::{Ran, program, schema, schema_with, shared};
+use crate::support::{Ran, program, schema, schema_with, shared, until};
 use crate::upgrade::new;
 
 type Lines = BTreeSet<String>;
@@ -161,10 +162,7 @@ async fn fields(sandbox: &Sandbox) -> Lines {
     ] {
         run(&mut found, &config, name, &arguments);
     }
-    let mut client = node.connect().await.unwrap();
-    client.query_drop("use app; begin; select * from t for update").await.unwrap();
-    run(&mut found, &config, "status", &["status", "--format", "json"]);
-    client.disconnect().await.unwrap();
+    run_beside_clients(node, || run(&mut found, &config, "status", &["status", "--format", "json"])).await;
     let notify = format!("\n[notify]\ncommand = 'cat > {0}.part; mv {0}.part {0}'\n", notified.display());
     std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + &notify).unwrap();
     let keep = ["apply", "--yes", "--keep-dropped", "7d", "-e", "ALTER TABLE app.t DROP COLUMN added"];
@@ -179,6 +177,24 @@ async fn fields(sandbox: &Sandbox) -> Lines {
     node.execute("set sql_log_bin = 0, wsrep_on = off; alter table app.t add column here_only int").await.unwrap();
     run(&mut found, &sandbox.schema_toml(), "verify", &["verify", "--format", "json"]);
     found
+}
+
+/// `status` has fields only for the sessions that there are: here one is idle, and one runs a statement in a transaction.
+async fn run_beside_clients(node: &Node, status: impl FnOnce()) {
+    let (idle, mut busy) = (node.connect().await.unwrap(), node.connect().await.unwrap());
+    let thread = busy.id();
+    busy.query_drop("use app; begin; select * from t for update").await.unwrap();
+    let sleeping = tokio::spawn(async move {
+        // It ends by being killed.
+        let _ = busy.query_drop("do sleep(600)").await;
+        busy.disconnect().await.unwrap();
+    });
+    let shown = format!("select id from information_schema.processlist where id = {thread} and state = 'User sleep'");
+    until("the statement runs", Duration::from_secs(60), async || node.value(&shown).await.unwrap().is_some()).await;
+    status();
+    node.execute(&format!("kill query {thread}")).await.unwrap();
+    sleeping.await.unwrap();
+    idle.disconnect().await.unwrap();
 }
 
 /// Resumes an upgrade that has stopped, and gives the fields of all that can be asked around that.
