@@ -240,7 +240,7 @@ pub(crate) fn preparation(
             _ => None,
         }
     };
-    let mut first: Vec<String> = before.columns.iter().filter_map(default).collect();
+    let mut first: Vec<String> = before.columns.apart_from(&after.columns).filter_map(default).collect();
     let mut then = text.to_owned();
     // From the last one on, so that the places of those before it stay.
     for operation in statement.operations().iter().rev() {

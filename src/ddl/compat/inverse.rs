@@ -1,5 +1,7 @@
 //! The clauses of ALTER TABLE that lead from one form of a table to another: for the rollback, and for the repair of a node.
 
+use std::collections::VecDeque;
+
 use super::render::{self, definition, own_checks, qualified};
 use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Check, Column, ColumnId, Key, KeyId, Table, Versioning, Visibility};
@@ -154,7 +156,12 @@ impl<'a> Inverse<'a> {
     fn columns(&mut self) {
         let (before, after) = (self.before, self.after);
         let shown = |column: &&Column| column.visibility != Visibility::System;
-        for column in after.columns.iter().filter(shown).filter(|column| before.column_by_id(column.id).is_none()) {
+        for column in after
+            .columns
+            .apart_from(&before.columns)
+            .filter(shown)
+            .filter(|column| before.column_by_id(column.id).is_none())
+        {
             self.clauses.push(format!("DROP COLUMN {}", quote(&column.name)));
             if column.generated.is_none() && !column.row_start && !column.row_end {
                 self.lost.push(format!("what was written to `{}` goes", column.name));
@@ -162,11 +169,15 @@ impl<'a> Inverse<'a> {
                 self.destroys.push(Loss::of(lost, after.database.as_deref(), &after.name));
             }
         }
+        // Those at the beginning that the statement has not touched stay where they are.
+        let first = before.columns_apart_from(after).next().and_then(|column| before.column_index(column.id));
+        let same = before.columns.shared_with(&after.columns).min(first.unwrap_or(usize::MAX));
         // The columns that have not got their place yet, in their present order.
-        let kept = after.columns.iter().filter(shown).filter(|column| before.column_by_id(column.id).is_some());
-        let mut waiting: Vec<ColumnId> = kept.map(|column| column.id).collect();
-        let mut previous: Option<&Column> = None;
-        for old in before.columns.iter().filter(shown) {
+        let kept =
+            after.columns.iter().skip(same).filter(shown).filter(|column| before.column_by_id(column.id).is_some());
+        let mut waiting: VecDeque<ColumnId> = kept.map(|column| column.id).collect();
+        let mut previous = (0..same).rev().filter_map(|at| before.columns.get(at)).find(shown);
+        for old in before.columns.iter().skip(same).filter(shown) {
             let place = match previous {
                 None => " FIRST".to_owned(),
                 Some(column) => format!(" AFTER {}", quote(&column.name)),
@@ -180,7 +191,7 @@ impl<'a> Inverse<'a> {
                     }
                 }
                 Some(new) => {
-                    let moved = waiting.first() != Some(&old.id);
+                    let moved = waiting.front() != Some(&old.id);
                     self.clauses.extend(self.redefinition(old, new, if moved { &place } else { "" }));
                     if old.data_type != new.data_type {
                         self.lost.push(format!(
@@ -188,7 +199,9 @@ impl<'a> Inverse<'a> {
                             new.name, old.data_type
                         ));
                     }
-                    waiting.retain(|id| *id != old.id);
+                    if let Some(at) = waiting.iter().position(|id| *id == old.id) {
+                        waiting.remove(at);
+                    }
                 }
             }
             previous = Some(old);

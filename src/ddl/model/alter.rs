@@ -165,9 +165,9 @@ impl<'a> Alteration<'a> {
             }
         }
         // A check goes with the last of the columns that it reads.
-        let table = &mut self.table;
-        let there: Vec<ColumnId> = table.columns.iter().map(|column| column.id).collect();
-        table.checks.retain(|check| check.columns.is_empty() || check.columns.iter().any(|id| there.contains(id)));
+        let Table { columns, checks, .. } = &mut self.table;
+        checks
+            .retain(|check| check.columns.is_empty() || check.columns.iter().any(|id| columns.place_of(*id).is_some()));
     }
 
     /// A dropped column leaves the keys that it is part of, and takes those with it that have no other.
@@ -207,6 +207,9 @@ impl<'a> Alteration<'a> {
         if after.needs_doc_id() {
             return HiddenDocId::There;
         }
+        if before.hidden_doc_id != HiddenDocId::There {
+            return before.hidden_doc_id;
+        }
         let stored = |table: &Table| table.columns.iter().filter(|c| !c.is_virtual()).map(|c| c.id).collect::<Vec<_>>();
         let rebuilt = stored(before) != stored(after)
             || operations.iter().any(|operation| match operation {
@@ -214,7 +217,7 @@ impl<'a> Alteration<'a> {
                 Operation::Option(option) => matches!(option.name.as_str(), "engine" | "row_format"),
                 _ => false,
             });
-        if rebuilt && before.hidden_doc_id == HiddenDocId::There { HiddenDocId::Gone } else { before.hidden_doc_id }
+        if rebuilt { HiddenDocId::Gone } else { HiddenDocId::There }
     }
 
     /// DROP CONSTRAINT finds a check, a foreign key or a unique key.
@@ -395,7 +398,7 @@ impl<'a> Alteration<'a> {
     /// statement can be put after it (measured).
     fn place(&mut self, column: Column, position: Option<&ColumnPosition>) {
         let columns = &mut self.table.columns;
-        let moves = columns.iter().position(|old| old.id == column.id);
+        let moves = (column.id.0 <= self.before.next_id).then(|| columns.place_of(column.id)).flatten();
         let column = moves.map(|index| columns.remove(index)).unwrap_or(column);
         let hidden = columns.iter().rev().take_while(|column| column.visibility == Visibility::System).count();
         let last = columns.len() - hidden;

@@ -30,6 +30,20 @@ impl Columns {
         self.0.iter().map(Arc::as_ref)
     }
 
+    /// How many columns at the beginning are the very ones that `other` has there.
+    pub(crate) fn shared_with(&self, other: &Self) -> usize {
+        self.0.iter().zip(&other.0).take_while(|(own, theirs)| Arc::ptr_eq(own, theirs)).count()
+    }
+
+    /// The columns in order, without those at both ends that `other` shares. A statement changes a few of a thousand.
+    pub(crate) fn apart_from(&self, other: &Self) -> ColumnIter<'_> {
+        let start = self.shared_with(other);
+        let (own, theirs) = (&self.0[start..], &other.0[start..]);
+        let end =
+            own.iter().rev().zip(theirs.iter().rev()).take_while(|(own, theirs)| Arc::ptr_eq(own, theirs)).count();
+        own[..own.len() - end].iter().map(Arc::as_ref)
+    }
+
     /// The column at a place, from 0.
     pub fn get(&self, index: usize) -> Option<&Column> {
         self.0.get(index).map(Arc::as_ref)
@@ -38,6 +52,10 @@ impl Columns {
     /// The place of a column, from 0.
     pub(super) fn place_of(&self, id: ColumnId) -> Option<usize> {
         // Ids rise with the place until a column is moved. Tables of a long history have a thousand columns, each looked up for each ALTER.
+        let first_guess = id.0.wrapping_sub(self.0.first()?.id.0) as usize;
+        if self.0.get(first_guess).is_some_and(|column| column.id == id) {
+            return Some(first_guess);
+        }
         let by_order = self.0.binary_search_by_key(&id.0, |column| column.id.0).ok();
         by_order.or_else(|| self.0.iter().position(|column| column.id == id))
     }

@@ -27,7 +27,7 @@ impl Table {
 
     /// Whether SHOW CREATE TABLE would print the same for both: everything but the identities that the model gives.
     pub(crate) fn same_definition(&self, other: &Self) -> bool {
-        self.renumbered() == other.renumbered()
+        self.columns.len() == other.columns.len() && self.renumbered() == other.renumbered()
     }
 
     /// Whether both are the same but for the words of their values and expressions, which a server prints in its own way.

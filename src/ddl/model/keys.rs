@@ -75,7 +75,10 @@ impl Table {
     pub(super) fn settle_keys(&mut self) {
         let primary: Vec<ColumnId> =
             self.primary_key().map(|key| key.parts.iter().map(|part| part.column).collect()).unwrap_or_default();
-        for column in self.columns.all_mut(|column| primary.contains(&column.id)) {
+        // A column that stays as it is stays shared with the table before.
+        let changes =
+            |column: &super::Column| primary.contains(&column.id) && (column.nullable || column.maybe_nullable);
+        for column in self.columns.all_mut(changes) {
             column.maybe_nullable = false;
             if column.nullable {
                 column.nullable = false;

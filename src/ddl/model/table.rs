@@ -225,7 +225,7 @@ pub struct Table {
     /// The row format, in upper case, in which InnoDB keeps a table whose definition names none, where it is not today's default:
     /// `innodb_default_row_format` was another one when the table was made. A rebuild ends that (measured).
     pub old_format: Option<String>,
-    /// The next identity to give away.
+    /// The last identity that was given away.
     pub(super) next_id: u32,
 }
 
@@ -238,6 +238,17 @@ impl Table {
     /// A column by identity.
     pub fn column_by_id(&self, id: ColumnId) -> Option<&Column> {
         self.columns.get(self.columns.place_of(id)?)
+    }
+
+    /// The columns whose definition, their own checks included, may be another one in `other`.
+    pub(crate) fn columns_apart_from(&self, other: &Self) -> super::columns::ColumnIter<'_> {
+        // Those of a new column do not concern the others.
+        let (fewer, more) = if self.checks.len() < other.checks.len() { (self, other) } else { (other, self) };
+        let is_of_a_new_one = |check: &Check| check.column.is_none_or(|id| id.0 > fewer.next_id);
+        match more.checks.strip_prefix(&fewer.checks[..]) {
+            Some(added) if added.iter().all(is_of_a_new_one) => self.columns.apart_from(&other.columns),
+            _ => self.columns.iter(),
+        }
     }
 
     /// The columns that a generated column reads, by itself and through other generated columns.
@@ -326,8 +337,8 @@ impl Table {
     /// Whether a FULLTEXT key of InnoDB numbers its documents in a hidden column.
     pub(super) fn needs_doc_id(&self) -> bool {
         self.is_innodb()
-            && self.column("FTS_DOC_ID").is_none()
             && self.keys.iter().any(|key| key.kind == KeyType::Fulltext)
+            && self.column("FTS_DOC_ID").is_none()
     }
 
     /// Whether two tables differ in nothing but their names.

@@ -57,7 +57,7 @@ pub(crate) fn shadow_columns(
 ) -> Option<Result<ShadowColumns, String>> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
-    let pairs = after.columns.iter().filter_map(|new| Some((before.column_by_id(new.id)?, new)));
+    let pairs = after.columns_apart_from(before).filter_map(|new| Some((before.column_by_id(new.id)?, new)));
     let changed: Vec<_> = pairs.filter(|(old, new)| definition(before, old) != definition(after, new)).collect();
     if changed.is_empty() || !applied.problems.is_empty() {
         return None;

@@ -19,11 +19,11 @@ pub(super) fn flaws(scene: &Scene<'_>, before: Option<&Table>, after: &Table, fo
 
 fn of(scene: &Scene<'_>, before: Option<&Table>, table: &Table) -> Vec<String> {
     let mut flaws = Vec::new();
-    columns(table, &mut flaws);
+    columns(before, table, &mut flaws);
     counter(table, &mut flaws);
     keys(table, &mut flaws);
     deadly(table, &mut flaws);
-    if let Some(before) = before {
+    if let Some(before) = before.filter(|before| before.columns.apart_from(&table.columns).len() > 0) {
         readers(before, table, &mut flaws);
     }
     partitioned(table, &mut flaws);
@@ -32,9 +32,13 @@ fn of(scene: &Scene<'_>, before: Option<&Table>, table: &Table) -> Vec<String> {
     flaws
 }
 
-fn columns(table: &Table, flaws: &mut Vec<String>) {
+fn columns(before: Option<&Table>, table: &Table, flaws: &mut Vec<String>) {
+    // As a rule one column is new, and it is quicker to look for its name than to collect all.
+    let is_alone = |new: &Column| table.columns.iter().filter(|column| same_name(&column.name, &new.name)).count() == 1;
+    let changed = before.map(|before| table.columns.apart_from(&before.columns));
+    let are_distinct = changed.is_some_and(|mut changed| changed.len() <= 4 && changed.all(is_alone));
     let mut names = HashSet::new();
-    for column in &table.columns {
+    for column in table.columns.iter().take_while(|_| !are_distinct) {
         if !names.insert(column.name.to_lowercase()) {
             flaws.push(format!("There would be two columns `{}`.", column.name));
         }
@@ -76,7 +80,8 @@ fn counter(table: &Table, flaws: &mut Vec<String>) {
 fn deadly(table: &Table, flaws: &mut Vec<String>) {
     let mut before = table.columns.iter().take_while(|column| !same_name(&column.name, "FTS_DOC_ID"));
     let fulltext = table.is_innodb() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext);
-    if let Some(column) = before.find(|column| column.is_virtual()).filter(|_| fulltext)
+    if fulltext
+        && let Some(column) = before.find(|column| column.is_virtual())
         && table.column("FTS_DOC_ID").is_some()
     {
         flaws.push(format!(

@@ -58,7 +58,10 @@ impl RowsMet {
         let reads = others.filter_map(|name| named(name, home)).chain([own.clone()]).collect();
         let redefined: Vec<(&Column, &Column)> = match (&statement.body, before, applied.after.as_deref()) {
             (Body::AlterTable(_), Some(before), Some(after)) => {
-                let pairs = before.columns.iter().filter_map(|old| Some((old, after.column_by_id(old.id)?)));
+                let pairs = before
+                    .columns
+                    .apart_from(&after.columns)
+                    .filter_map(|old| Some((old, after.column_by_id(old.id)?)));
                 pairs.filter(|(old, new)| old != new).collect()
             }
             _ => Vec::new(),

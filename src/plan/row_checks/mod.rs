@@ -114,7 +114,7 @@ pub fn data_checks(
     let questions = Questions { text, applied, parent, after: at(applied.after.as_deref()) };
     let mut checks = Vec::new();
     if let (Some(before), Some(after)) = (&applied.before, &applied.after) {
-        for new in &after.columns {
+        for new in after.columns_apart_from(before) {
             if let Some(old) = before.column_by_id(new.id) {
                 column::checks(old, new, at(Some(before)), &mut checks);
                 // The type JSON brings a check of its own.

@@ -2,7 +2,7 @@
 
 use super::derive::{does_something, only_renames_or_switches};
 use super::keys::clustered_key;
-use super::{Change, places_by_value, plain_text, redefines, seen};
+use super::{Change, places_by_value, plain_text, redefines, seen_from};
 use crate::ddl::ast::{BaseType, GeneratedKind, Ident, Operation};
 use crate::ddl::classify::type_change::{self, TypeChange};
 use crate::ddl::knowledge::{Fact, Known};
@@ -14,9 +14,14 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let versioning_changes = before.versioning.is_some() != after.versioning.is_some();
     let acts = does_something(change) && !only_renames_or_switches(change);
-    let stored_after: Vec<ColumnId> = seen(after).filter(|(_, new)| !new.is_virtual()).map(|(_, new)| new.id).collect();
+    // Of plain columns at the beginning that the statement leaves alone there is nothing to say, and they may be a thousand.
+    let shared = before.columns.iter().take(before.columns.shared_with(&after.columns));
+    let same =
+        shared.take_while(|old| old.generated.is_none() && !old.maybe_nullable && !old.data_type.old_format).count();
+    let rest = |table| seen_from(table, same);
+    let stored_after: Vec<ColumnId> = rest(after).filter(|(_, new)| !new.is_virtual()).map(|(_, new)| new.id).collect();
     let mut stored_before = 0;
-    for (old_place, old) in seen(before) {
+    for (old_place, old) in rest(before) {
         let stored_place = stored_before;
         stored_before += usize::from(!old.is_virtual());
         let Some(new) = after.column_by_id(old.id) else {
@@ -39,7 +44,7 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
     let mut new_virtual = false;
     let mut added_stored = false;
     let mut virtual_order = Vec::new();
-    for (_, new) in seen(after) {
+    for (_, new) in rest(after) {
         if let Some(old) = before.column_by_id(new.id) {
             known.insert_if(added_stored && !old.is_virtual(), Fact::AddsStoredColumnInside);
             if old.is_virtual() {

@@ -97,7 +97,12 @@ fn places_by_value(table: &Table, column: ColumnId) -> bool {
 }
 
 fn seen(table: &Table) -> impl Iterator<Item = (usize, &Column)> {
-    table.columns.iter().enumerate().filter(|(_, column)| column.visibility != Visibility::System)
+    seen_from(table, 0)
+}
+
+fn seen_from(table: &Table, first: usize) -> impl Iterator<Item = (usize, &Column)> {
+    let columns = (first..table.columns.len()).map(|at| (at, &table.columns[at]));
+    columns.filter(|(_, column)| column.visibility != Visibility::System)
 }
 
 /// Whether MODIFY or CHANGE names the column.

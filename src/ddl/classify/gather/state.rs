@@ -21,13 +21,14 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(engine("Aria") && before.partitioning.is_some(), Fact::PartitionedAria);
     known.insert_if(!IN_PLACE.iter().any(|name| engine(name)), Fact::EngineCopies);
     // A ROW_FORMAT=FIXED that cannot be had is printed as PAGE; such a table is copied whatever changes (measured).
-    let blobs = before.columns.iter().any(|column| column.data_type.base.is_text_or_blob());
-    if engine("Aria") && blobs && before.options.row_format.as_deref() == Some("PAGE") {
+    let blobs = || before.columns.iter().any(|column| column.data_type.base.is_text_or_blob());
+    if engine("Aria") && blobs() && before.options.row_format.as_deref() == Some("PAGE") {
         known.allow(Fact::EngineCopies);
     }
     let computed =
         seen(before).any(|(_, column)| column.generated.as_ref().is_some_and(|by| by.kind == GeneratedKind::Stored));
-    let placed = seen(before).any(|(_, column)| column.is_virtual() && places_by_value(before, column.id));
+    let placed = before.partitioning.is_some()
+        && seen(before).any(|(_, column)| column.is_virtual() && places_by_value(before, column.id));
     known.insert_if(computed || placed || before.keys.iter().any(|key| on_virtual(before, key)), Fact::ComputedColumns);
     let format = before.row_format(&change.profile.settings);
     known.insert_if(format.eq_ignore_ascii_case("REDUNDANT"), Fact::Redundant);
@@ -38,22 +39,22 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(fulltext_before + fulltext_after > 0, Fact::Fulltext);
     known.insert_if(fulltext_after > 0, Fact::FulltextAfter);
     known.insert_if(fulltext_after > 1, Fact::ManyFulltextAfter);
-    let doc_id = |table: &Table| table.column("FTS_DOC_ID").is_some();
-    let no_doc_id = before.is_innodb() && fulltext_before == 0 && !doc_id(before);
+    let (had_doc_id, doc_id) = (before.column("FTS_DOC_ID").is_some(), after.column("FTS_DOC_ID"));
+    let no_doc_id = before.is_innodb() && fulltext_before == 0 && !had_doc_id;
     let kept = no_doc_id && before.hidden_doc_id == HiddenDocId::There;
     known.insert_if(kept, Fact::KeptFtsDocId);
-    known.insert_if(fulltext_before == 0 && !kept && !doc_id(before) && !doc_id(after), Fact::NoFtsDocId);
-    known.insert_if(after.column("FTS_DOC_ID").is_some_and(|column| !holds_doc_ids(column)), Fact::UnfitFtsDocId);
-    let had_fulltext = before.columns.iter().any(|column| column.data_type.base.has_charset());
-    if no_doc_id && before.hidden_doc_id == HiddenDocId::Unknown && had_fulltext && !change.refuses_more() {
+    known.insert_if(fulltext_before == 0 && !kept && !had_doc_id && doc_id.is_none(), Fact::NoFtsDocId);
+    known.insert_if(doc_id.is_some_and(|column| !holds_doc_ids(column)), Fact::UnfitFtsDocId);
+    let had_fulltext = || before.columns.iter().any(|column| column.data_type.base.has_charset());
+    if no_doc_id && before.hidden_doc_id == HiddenDocId::Unknown && had_fulltext() && !change.refuses_more() {
         known.allow(Fact::HiddenFtsDocId);
     }
     let statistics = before.database.as_deref().is_some_and(|name| name.eq_ignore_ascii_case("mysql"))
         && ["innodb_table_stats", "innodb_index_stats"].iter().any(|name| before.name.eq_ignore_ascii_case(name));
     known.insert_if(statistics, Fact::StatisticsTable);
-    known.insert_if(fulltext_before > 0 && fulltext_after > 0 && doc_id(before) && !doc_id(after), Fact::DropsFtsDocId);
-    let hidden = (before.is_innodb() && fulltext_before > 0 && !doc_id(before)) || kept;
-    known.insert_if(hidden && doc_id(after), Fact::ShowsFtsDocId);
+    known.insert_if(fulltext_before > 0 && fulltext_after > 0 && had_doc_id && doc_id.is_none(), Fact::DropsFtsDocId);
+    let hidden = (before.is_innodb() && fulltext_before > 0 && !had_doc_id) || kept;
+    known.insert_if(hidden && doc_id.is_some(), Fact::ShowsFtsDocId);
     known.insert_if(before.temporary, Fact::Temporary);
     known.insert_if(count(after, KeyType::Spatial) > 0, Fact::SpatialAfter);
     known.insert_if(count(before, KeyType::Vector) + count(after, KeyType::Vector) > 0, Fact::Vector);

@@ -24,6 +24,14 @@ impl<'t> Values<'t> {
         self.before.columns.iter().filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
     }
 
+    /// The same without most of those that the statement leaves alone.
+    fn changed(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+        self.before
+            .columns
+            .apart_from(&self.after.columns)
+            .filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
+    }
+
     /// Those whose values are copied; the server computes the others.
     fn copied(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
         self.pairs().filter(|(_, new)| new.generated.is_none())
@@ -64,22 +72,22 @@ impl<'t> Values<'t> {
     pub(super) fn depend_on_zone(self) -> bool {
         let is_timestamp = |column: &Column| column.data_type.base == BaseType::Timestamp;
         let computed = |new: &Column| {
-            let old = self.before.column_by_id(new.id);
+            let old = || self.before.column_by_id(new.id);
             let clock = matches!(new.default, ColumnDefault::Now) && !is_timestamp(new);
-            let default = old.is_none() && (clock || matches!(new.default, ColumnDefault::Expression { .. }));
+            let default = (clock || matches!(new.default, ColumnDefault::Expression { .. })) && old().is_none();
             let reads = new.generated.iter().flat_map(|generated| &generated.columns);
             let moment =
-                is_timestamp(new) && is_moment(&new.default) && old.is_none_or(|old| old.default != new.default);
+                is_timestamp(new) && is_moment(&new.default) && old().is_none_or(|old| old.default != new.default);
             default || moment || reads.filter_map(|id| self.after.column_by_id(*id)).any(is_timestamp)
         };
-        self.pairs().any(|(old, new)| depends_on_zone(&old.data_type, &new.data_type))
+        self.changed().any(|(old, new)| depends_on_zone(&old.data_type, &new.data_type))
             || self.after.columns.iter().any(computed)
     }
 
     /// Why the copy might not hold what ALTER TABLE stores.
     pub(super) fn objections(self) -> Vec<String> {
         let mut found = Vec::new();
-        for (old, new) in self.copied() {
+        for (old, new) in self.changed().filter(|(_, new)| new.generated.is_none()) {
             let (name, from, to) = (&old.name, &old.data_type, &new.data_type);
             if !conversion(from, to, "c").is_some_and(|conversion| conversion.assignable) {
                 found.push(format!("Only ALTER TABLE itself is known to convert `{name}` from {from} to {to}."));
@@ -90,8 +98,7 @@ impl<'t> Values<'t> {
             if name.contains(['`', '\n']) {
                 found.push(format!("The tool cannot read the name of column {}.", quote(name)));
             }
-            let stays = self.after.column_by_id(old.id).is_some_and(may_be_misprinted);
-            if stays && may_be_misprinted(old) {
+            if may_be_misprinted(old) && self.after.column_by_id(old.id).is_some_and(may_be_misprinted) {
                 found.push(format!(
                     "The tool creates the copy from SHOW CREATE TABLE, which may not print the members or the default of `{name}` \
                      as they are: `?` stands for any character of four bytes there."
