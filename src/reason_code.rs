@@ -33,3 +33,5 @@ pub(crate) const TOO_LONG: &str = "too-long";
 pub(crate) const VIOLATIONS: &str = "violations";
 /// The alternative of a refused statement that TOI can run, with a longer stall than the policy allows.
 pub(crate) const TOI_IN_A_WINDOW: &str = "toi-in-a-window";
+/// How long TOI would stop the writes is not known.
+pub(crate) const STALL_UNKNOWN: &str = "stall-unknown";

@@ -14,6 +14,7 @@
 mod accepted;
 mod architecture;
 mod balancer;
+mod files;
 mod grammar;
 mod hostile;
 mod lint;

@@ -176,7 +176,7 @@ proptest! {
     #[test]
     fn any_bytes(bytes in prop::collection::vec(any::<u8>(), 0..200), dialect in dialects()) {
         let source = Source::new(&bytes);
-        prop_assert!(!source.is_exact() || source.text().as_bytes() == &bytes[..]);
+        prop_assert!(!source.invalid().is_empty() || source.text().as_bytes() == &bytes[..]);
         hold(source.text(), dialect);
     }
 

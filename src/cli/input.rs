@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::folder;
+use super::{beside, folder};
 use crate::config::{self, read_all};
 use crate::failure::Failure;
 use crate::migration::{FileId, Text, in_order, name_of};
@@ -58,7 +58,11 @@ impl InputArgs {
 /// Reads a file that the journal knows by that name.
 fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
     let bytes = read_file(path)?;
-    Ok(Text { id: Some(FileId::new(name, &bytes)), ..Text::new(path.display().to_string(), bytes) })
+    Ok(Text {
+        id: Some(FileId::new(name, &bytes)),
+        reading: beside::reading(path)?,
+        ..Text::new(path.display().to_string(), bytes)
+    })
 }
 
 fn read_stdin() -> Result<Vec<u8>, Failure> {

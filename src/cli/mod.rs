@@ -1,5 +1,6 @@
 //! The command line: what was typed becomes settings, a command runs, and its outcome becomes an exit code.
 
+mod beside;
 mod child;
 mod commands;
 #[cfg(test)]

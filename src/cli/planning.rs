@@ -7,12 +7,12 @@ use clap::ValueEnum;
 use globset::{Glob, GlobMatcher};
 
 use super::input::InputArgs;
-use crate::config::parse_duration;
+use super::terminal::output;
+use crate::config::{Offline, parse_duration};
 use crate::engine::planner::{Once, Request};
 use crate::failure::Failure;
-use crate::migration::{Direction, Text, fill};
+use crate::migration::{Direction, Framework, Text};
 use crate::plan::{Override, Policy};
-use crate::sql::Source;
 
 /// The statements and what is wished of them.
 #[derive(Clone, Debug, clap::Args)]
@@ -34,6 +34,12 @@ pub(super) struct RequestArgs {
     /// Run the way back that the file holds beside the way up.
     #[arg(long)]
     down: bool,
+    /// Whose migrations these are, such as flyway, liquibase, dbmate, goose or plain. [default: what each file shows]
+    #[arg(long, value_name = "NAME")]
+    framework: Option<Framework>,
+    /// The configuration may name the framework too.
+    #[arg(from_global)]
+    config: Option<PathBuf>,
     /// The value of a placeholder in the files, `${NAME}` or `{{.NAME}}`; may be repeated.
     #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = pair)]
     placeholders: Vec<(String, String)>,
@@ -147,14 +153,16 @@ impl RequestArgs {
                 "`--down` takes one file. Undo changes one by one, the last one first. Nothing was changed.",
             ));
         }
-        if !self.placeholders.is_empty() {
-            let values = self.placeholders.iter().cloned().collect();
-            for text in &mut texts {
-                let source = Source::new(&text.bytes);
-                // Bytes that are no text are refused where they matter, and must not be hidden here.
-                if source.first_invalid(0..source.text().len()).is_none() {
-                    text.bytes = fill(source.text(), &values).into_bytes();
-                }
+        let configured = Offline::load(self.config.as_deref().filter(|path| !path.as_os_str().is_empty()))?.framework;
+        for text in &mut texts {
+            // The configuration speaks of the project's files, not of a statement that is typed or piped.
+            text.reading.framework = self.framework.or(configured.filter(|_| text.id.is_some()));
+            text.reading.values = self.placeholders.iter().cloned().collect();
+        }
+        // Flyway does not record such a script, so that it can run once it is switched on.
+        if self.once || self.input.folder().is_some() {
+            for text in texts.extract_if(.., |text| text.is_switched_off()) {
+                output::note(&format!("Left out, because its `shouldExecute` is false: {}.", text.name));
             }
         }
         Ok(texts)

@@ -8,6 +8,8 @@ use toml::Spanned;
 
 use super::{ConfigError, suggest};
 use crate::lint::LintConfig;
+use crate::migration::Framework;
+use crate::sql::stray;
 
 /// A text and where it stands.
 pub(super) type Text = Spanned<String>;
@@ -29,6 +31,14 @@ pub(super) struct File {
     pub(super) journal: Journal,
     #[serde(default)]
     pub(super) notify: Notify,
+    #[serde(default)]
+    pub(super) migrations: Migrations,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Migrations {
+    pub(super) framework: Option<Framework>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -166,6 +176,10 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<File, ConfigError> {
     toml::from_str(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let line = text.get(offset..).and_then(|rest| rest.lines().next()).unwrap_or_default();
+        let word = line.split([' ', '#', '"']).next().unwrap_or_default();
+        if let Some((at, why)) = word.char_indices().find_map(|(at, char)| Some((at, stray(char)?))) {
+            return ConfigError::at(path, text, offset + at, why);
+        }
         ConfigError::at(
             path,
             text,

@@ -41,7 +41,8 @@ impl PasswordSource {
             Self::Prompt => rpassword::prompt_password(format!("Password for {who}: "))
                 .map(|password| Some(SecretString::from(password)))
                 .map_err(|error| ConfigError::typed(format!("The password could not be asked for: {error}."))),
-            Self::File(path) => std::fs::read_to_string(path)
+            Self::File(path) => super::read_settings(path)
+                .and_then(|bytes| String::from_utf8(bytes).map_err(|_| std::io::Error::other("it is not UTF-8")))
                 .map(|text| Some(first_line(&text)))
                 .map_err(|error| ConfigError::in_file(path, format!("the password file cannot be read: {error}"))),
             Self::Command(command) => run(command).map(Some),

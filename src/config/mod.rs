@@ -30,6 +30,6 @@ pub use generated::{Draft, DraftBalancer};
 pub use load::Offline;
 pub use login::{Login, PasswordSource};
 pub(crate) use option_file::login_in;
-pub(crate) use read::{read_all, read_file};
+pub(crate) use read::{decoded, read_all, read_file, read_saved, read_settings, with_line_feeds};
 pub use settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 pub(crate) use units::duration as parse_duration;

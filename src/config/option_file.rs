@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use secrecy::SecretString;
 
 use super::{Address, ConfigError, Environment, TlsMode};
+use crate::sql::{is_invisible, is_typographic_quote};
 
 /// The groups that are read, like MariaDB's clients read them, and one of our own.
 const GROUPS: [&str; 4] = ["client", "client-server", "client-mariadb", "schema"];
@@ -59,12 +60,12 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
             "everybody may write to this file, so it is not read. Run chmod o-w on it",
         ));
     }
-    let text = String::from_utf8_lossy(&super::read_file(path).map_err(unreadable)?).into_owned();
+    let text = String::from_utf8_lossy(&super::read_settings(path).map_err(unreadable)?).into_owned();
     let mut wanted = false;
     let mut offset = 0;
     for line in text.split_inclusive('\n') {
         let at = |message: String| ConfigError::at(path, &text, offset, message);
-        let bare = line.trim();
+        let bare = line.trim_start_matches(is_blank).trim_end();
         if bare.starts_with('!') || bare.starts_with("?includedir") {
             let (word, argument) = bare.split_once(char::is_whitespace).unwrap_or((bare, ""));
             let target = included(path, argument.trim());
@@ -88,19 +89,39 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
             }
         } else if let Some(group) = bare.strip_prefix('[') {
             let (name, _) = group.split_once(']').ok_or_else(|| at("the closing ] is missing".to_owned()))?;
-            wanted = GROUPS.iter().any(|group| group.eq_ignore_ascii_case(name.trim()));
+            wanted = GROUPS.iter().any(|group| group.eq_ignore_ascii_case(name.trim_matches(is_blank)));
         } else if wanted && !bare.is_empty() && !bare.starts_with(['#', ';']) {
             let bare = without_comment(bare);
+            if let Some((name, why)) =
+                bare.split_once('=').and_then(|(name, value)| Some((name, mistyped(value.trim())?)))
+            {
+                return Err(at(format!("the value of `{}` {why}", name.trim())));
+            }
             let (name, value) = match bare.split_once('=') {
                 Some((name, value)) => (name, Some(unquote(value.trim()))),
                 None => (bare, None),
             };
-            let name = name.trim().to_lowercase().replace('_', "-");
+            let name = name.trim_matches(is_blank).to_lowercase().replace('_', "-");
             set(values, name.strip_prefix("loose-").unwrap_or(&name), value);
         }
         offset += line.len();
     }
     Ok(())
+}
+
+fn is_blank(char: char) -> bool {
+    char.is_whitespace() || is_invisible(char)
+}
+
+/// Why a value cannot be the one that was meant. It would fail as a wrong password does.
+fn mistyped(value: &str) -> Option<&'static str> {
+    if value.starts_with(is_typographic_quote) && value.ends_with(is_typographic_quote) {
+        Some("stands in typographic quotes; write straight ones")
+    } else if value.starts_with(is_invisible) || value.ends_with(is_invisible) {
+        Some("begins or ends with an invisible character; remove it, or put the value in quotes")
+    } else {
+        None
+    }
 }
 
 /// MariaDB's clients look for a relative include in the working folder. What is not there is sought beside the file.

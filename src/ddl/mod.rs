@@ -13,7 +13,7 @@ pub mod rewrite;
 mod time_zone;
 mod validate;
 
-pub(crate) use classify::{FORMAT_AS_BEFORE, in_this_way, without_effect};
+pub(crate) use classify::{FORMAT_AS_BEFORE, in_this_way, is_of_an_unknown_table, without_effect};
 pub use classify::{Judgement, Moves, judge};
 pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};
 pub(crate) use compat::{preparation, rejections};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::ddl::ast::Kind;
-use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, body, replaced, tokens};
+use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, abridged, body, replaced, tokens};
 
 /// How a text uses its session. Variables are the user's own, in lower case and without `@`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +25,7 @@ pub struct SessionUse {
 impl SessionUse {
     /// Reads a statement, an expression or a stored program.
     pub fn of(sql: &str, dialect: Dialect) -> Self {
+        let sql = &*abridged(sql, dialect);
         let tokens = tokens(sql, dialect);
         let words = Cursor::new(sql, dialect, &tokens);
         let mut found = Self::default();

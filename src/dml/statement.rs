@@ -7,7 +7,7 @@ use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Vi
 use super::SessionUse;
 use super::chunkable::{self, Divisible, WhyNotDivisible};
 use super::parser::{Name, name, parse, targets};
-use crate::sql::{Cursor, Dialect, Function, Token, spliced, tokens};
+use crate::sql::{Cursor, Dialect, Function, Token, abridged, spliced, tokens};
 
 /// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,6 +90,7 @@ impl Change {
 
 /// Reads a statement; `None` when it is no INSERT, UPDATE, DELETE or REPLACE that the parser knows.
 pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
+    let sql = &*abridged(sql, dialect);
     if sets_sequence(sql, dialect) {
         return Some(Change {
             verb: Verb::Update,

@@ -1,12 +1,12 @@
 //! What uses a table, a column or an index: objects in the server, and queries that were seen lately.
 
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
 use crate::balancer::Fleet;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs, quote_text, snapshot};
-use crate::config::Settings;
+use crate::config::{Settings, decoded};
 use crate::ddl::ServerProfile;
 use crate::ddl::model::{Catalog, ColumnId, Table};
 use crate::failure::Failure;
@@ -85,7 +85,10 @@ pub async fn uses(
     answer.places = digests.places;
     answer.blind.extend(digests.blind);
     for file in files {
-        answer.places.push(read_queries(file, read, &mut |seen, source| finder.match_query(seen, source))?);
+        match read_queries(file, read, &mut |seen, source| finder.match_query(seen, source))? {
+            Ok(place) => answer.places.push(place),
+            Err(blind) => answer.blind.push(blind),
+        }
     }
     answer.queries = finder.end();
     if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
@@ -309,6 +312,7 @@ async fn of_node(session: &mut Session, names: &[String]) -> Result<Option<OfNod
 }
 
 /// Reads the queries of a file one by one, `-` for standard input. `read` gets the number of bytes that were read so far.
+/// A file in which no query was understood was not looked at.
 ///
 /// # Errors
 /// The file cannot be read (exit 2).
@@ -316,39 +320,59 @@ pub(crate) fn read_queries(
     file: &Path,
     read: &mut dyn FnMut(&str, u64),
     take: &mut dyn FnMut(&Seen, &str),
-) -> Result<Place, Failure> {
+) -> Result<Result<Place, Blind>, Failure> {
     /// After so many bytes somebody wants to know how far it is.
     const STEP: u64 = 256 << 20;
     let source = file.display().to_string();
     let fail = |error: std::io::Error| Failure::usage(format!("`{source}` could not be read: {error}."));
-    let mut lines: Box<dyn BufRead> = if source == "-" {
-        Box::new(BufReader::new(std::io::stdin()))
-    } else {
-        Box::new(BufReader::with_capacity(1 << 20, std::fs::File::open(file).map_err(fail)?))
-    };
+    let opened = if source == "-" { decoded(std::io::stdin()) } else { std::fs::File::open(file).and_then(decoded) };
+    let (mut lines, _) = opened.map_err(fail)?;
     let mut log = Log::new(jiff::tz::TimeZone::system());
     let mut place = Place { source: source.clone(), queries: 0, since: None };
     let (mut bytes, mut reported) = (0_u64, 0_u64);
     let mut line = Vec::new();
     loop {
         line.clear();
-        let length = lines.read_until(b'\n', &mut line).map_err(fail)?;
+        let length = read_line(&mut lines, &mut line).map_err(fail)?;
         bytes += length as u64;
         if bytes - reported >= STEP {
             reported = bytes;
             read(&source, bytes);
         }
         let text = String::from_utf8_lossy(&line);
-        let seen = if length == 0 { log.end() } else { log.line(text.trim_end_matches(['\n', '\r'])) };
+        let seen = if length == 0 { log.end() } else { log.line(text.trim_start_matches('\u{feff}')) };
         if let Some(seen) = seen {
-            place.queries += seen.count;
-            place.since = place.since.into_iter().chain(seen.last).min();
+            if seen.is_sql() {
+                place.queries += seen.count;
+                place.since = place.since.into_iter().chain(seen.last).min();
+            }
             take(&seen, &source);
         }
         if length == 0 {
-            return Ok(place);
+            break;
         }
     }
+    let next = "Give a slow log, a general log, a report of pt-query-digest or plain SQL.";
+    Ok(if place.queries > 0 { Ok(place) } else { Err(blind(source, "No query in it was understood.", next)) })
+}
+
+/// Reads a line that LF, CRLF or CR ends, and says how many bytes that took. A line of over 16 MB comes in parts.
+fn read_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> std::io::Result<usize> {
+    while line.len() < 16 << 20 {
+        let block = source.fill_buf()?;
+        let end = memchr::memchr2(b'\n', b'\r', block);
+        let length = end.unwrap_or(block.len());
+        let is_return = block.get(length) == Some(&b'\r');
+        line.extend_from_slice(&block[..length]);
+        source.consume(length + usize::from(end.is_some()));
+        if is_return && source.fill_buf()?.starts_with(b"\n") {
+            source.consume(1);
+        }
+        if end.is_some() || length == 0 {
+            return Ok(line.len() + usize::from(end.is_some()));
+        }
+    }
+    Ok(line.len())
 }
 
 /// What `userstat` counts of a table or an index.

@@ -45,36 +45,35 @@ pub use stats::{TableSize, TableStats};
 
 use findings::suppress::Ignore;
 
-use crate::migration::{Direction, Migration, Program, program};
+use crate::migration::{Direction, Migration, MigrationFile, Program, program};
 use file::nested_statements;
 use findings::deduplicate;
 
 /// Looks at one file alone. `path` has `/` between its parts; findings come in the order of the text.
 pub fn lint(path: &str, text: &str, context: &Context, settings: &Settings) -> Vec<Finding> {
     let mut history = History::new(context);
-    lint_in(path, text, context, settings, &mut |follow| follow(&mut history))
+    lint_in(MigrationFile::new(path, text), context, settings, &mut |follow| follow(&mut history))
 }
 
 /// Looks at a file that others run before: `turn` has the tables that they leave, and gets those that this one leaves.
 pub fn lint_in(
-    path: &str,
-    text: &str,
+    file: MigrationFile<'_>,
     context: &Context,
     settings: &Settings,
     turn: HistoryAccess<'_>,
 ) -> Vec<Finding> {
-    let mut findings = lint_text(path, text, context, settings, turn);
+    let mut findings = lint_text(file, context, settings, turn);
     findings.retain(|finding| !finding.quiet);
-    deduplicate::fold(text, &mut findings);
+    deduplicate::fold(file.text, &mut findings);
     findings
 }
 
 /// Follows a file for the tables that it leaves, and says nothing about it.
-pub fn pass(path: &str, text: &str, context: &Context, turn: HistoryAccess<'_>) {
-    if program(path).is_some() {
+pub fn pass(file: MigrationFile<'_>, context: &Context, turn: HistoryAccess<'_>) {
+    if program(file.path).is_some() {
         return turn(&mut History::doubt_all);
     }
-    let migration = Migration::read(path, text, context.dialect());
+    let migration = Migration::read(file, context.dialect());
     let texts = nested_statements::Texts::default();
     let silently = &mut |follow: &mut dyn FnMut(&mut History)| {
         turn(&mut |history| {
@@ -90,12 +89,13 @@ pub fn pass(path: &str, text: &str, context: &Context, turn: HistoryAccess<'_>) 
 const MOST_PLACEHOLDERS: usize = 20;
 
 /// The same as [`lint_in`], with the findings that are there for their rewrites only.
-fn lint_text(path: &str, text: &str, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
+fn lint_text(file: MigrationFile<'_>, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
+    let MigrationFile { path, text, .. } = file;
     if let Some(program) = program(path) {
         turn(&mut History::doubt_all);
         return not_read(&program, path, text, context, settings);
     }
-    let migration = Migration::read(path, text, context.dialect());
+    let migration = Migration::read(file, context.dialect());
     let texts = nested_statements::Texts::default();
     let file = ParsedFile::read(&migration, context, &texts, turn);
     let mut sink = Sink::default();
@@ -276,7 +276,7 @@ mod tests {
         assert!(
             one.message.contains("`{{.prefix}}t`") && one.instead.unwrap().starts_with("ALTER TABLE {{.prefix}}t ADD")
         );
-        let unclear = "UPDATE a_user_roles SET n = '{user}' WHERE id = 5; ALTER TABLE a_user_roles ADD COLUMN a INT NULL, ADD INDEX a (a)";
+        let unclear = "UPDATE a_user_roles SET n = {user} WHERE id = 5; ALTER TABLE a_user_roles ADD COLUMN a INT NULL, ADD INDEX a (a)";
         let unclear = found("", unclear);
         assert!(unclear.iter().all(|one| !one.message.contains("{user}") && one.instead.is_none()), "{unclear:?}");
         let two = "ALTER TABLE {{.prefix}}t DROP COLUMN a; ALTER TABLE {{.prefix}}u DROP COLUMN a;";

@@ -4,7 +4,7 @@ use super::file::nested_statements::Texts;
 use super::file::parsed::ParsedFile;
 use super::file::statement::Unit;
 use super::{Context, Finding, History, Settings, lint};
-use crate::migration::Migration;
+use crate::migration::{Migration, MigrationFile};
 
 /// What is said about a migration of tables that `schema` defines; an empty text for unknown tables.
 pub(super) fn found(schema: &str, sql: &str) -> Vec<Finding> {
@@ -47,7 +47,7 @@ pub(super) fn known_finds(schema: &str, sql: &str, rule: &str) -> Finding {
 /// The statements of a text as rules see them.
 pub(super) fn with_units(sql: &str, see: impl FnOnce(&[Unit<'_>])) {
     let (context, texts) = (Context::default(), Texts::default());
-    let migration = Migration::read("x.sql", sql, context.dialect());
+    let migration = Migration::read(MigrationFile::new("x.sql", sql), context.dialect());
     let mut history = History::new(&context);
     see(&ParsedFile::read(&migration, &context, &texts, &mut |follow| follow(&mut history)).units);
 }

@@ -1,5 +1,6 @@
 //! Which files of a folder are its migrations, and in which order they run.
 
+use super::names::undone_by;
 use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version};
 use super::other_languages::program;
 
@@ -29,7 +30,9 @@ impl<'a> Folder<'a> {
                 "`{name}` is a migration that only its framework can run. Use `schema migrate -- COMMAND`."
             ));
         }
-        let mut up: Vec<&str> = sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down).collect();
+        let undoes = |name: &str| undone_by(name).iter().any(|up| names.contains(&up.as_str()));
+        let mut up: Vec<&str> =
+            sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down && !undoes(name)).collect();
         up.sort_unstable();
         let files = the_history(&up)?;
         for pair in files.windows(2) {
@@ -112,6 +115,7 @@ mod tests {
             ("20_b/up.sql 20_b/down.sql 3_a/up.sql", "3_a/up.sql 20_b/up.sql |"),
             ("1.1/b.sql 1.1/a.sql 1.0/z.sql", "1.0/z.sql 1.1/a.sql 1.1/b.sql |"),
             ("0007_a.sql old/0001_a.sql meta/0007_snapshot.json embed.go", "0007_a.sql | old/0001_a.sql"),
+            ("1_a_up.sql 1_a_down.sql 2_thumbs_down.sql", "1_a_up.sql 2_thumbs_down.sql |"),
             ("up-1.10.sql up-1.9.sql", "up-1.9.sql up-1.10.sql |"),
         ] {
             assert_eq!(ordered(names).as_deref(), Ok(expected));

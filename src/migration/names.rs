@@ -8,7 +8,7 @@
 //! | postgrator | `1.do.x.sql` | `1.undo.x.sql` | |
 //! | sqitch | `deploy/x.sql` | `revert/x.sql` | |
 
-use super::Direction;
+use super::{Direction, Framework};
 
 /// What a path says of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,17 +19,27 @@ pub(super) struct PathFacts {
     pub(super) repeats: bool,
     /// golang-migrate and sqlx send the file as one text.
     pub(super) is_sent_whole: bool,
-    /// Flyway replaces placeholders in the file wherever they stand.
+    /// It is named as Flyway names its scripts.
     pub(super) is_flyway: bool,
+    /// The framework that names its files so.
+    pub(super) framework: Option<Framework>,
 }
 
 const BACK: &[&str] = &["down", "undo", "rollback", "revert"];
+
+/// The name of a file without `.sql` and `.gz`, in any case.
+fn stem(name: &str) -> &str {
+    [".gz", ".sql"].iter().fold(name, |name, ending| {
+        let parts = name.len().checked_sub(ending.len()).and_then(|at| name.split_at_checked(at));
+        parts.filter(|(_, end)| end.eq_ignore_ascii_case(ending)).map_or(name, |(stem, _)| stem)
+    })
+}
 
 /// Reads a path with `/` between its parts.
 pub(super) fn read(path: &str) -> PathFacts {
     let path = path.to_ascii_lowercase();
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", &path));
-    let stem = name.strip_suffix(".sql").unwrap_or(name);
+    let stem = stem(name);
     let versioned = |first: char| {
         stem.strip_prefix(first).and_then(|rest| rest.split_once("__")).is_some_and(|(version, _)| {
             !version.is_empty() && version.chars().all(|c| c.is_ascii_digit() || c == '.' || c == '_')
@@ -37,15 +47,30 @@ pub(super) fn read(path: &str) -> PathFacts {
     };
     let repeats = stem.starts_with("r__");
     let is_flyway = repeats || ['v', 'b', 'u'].into_iter().any(versioned);
-    let last = stem.rsplit(['.', '_', '-']).next().unwrap_or(stem);
-    // `1.undo.people.sql`: the word stands by itself between dots.
-    let dotted = stem.split('.').skip(1).any(|part| BACK.contains(&part));
-    let back = match is_flyway {
-        true => versioned('u'),
-        false => BACK.contains(&last) || dotted || folder.rsplit('/').next() == Some("revert"),
+    let (framework, back) = match stem.split('.').collect::<Vec<_>>()[..] {
+        _ if is_flyway => (Some(Framework::Flyway), versioned('u')),
+        [_, .., way @ ("up" | "down")] => (Some(Framework::GolangMigrate), way == "down"),
+        [way @ ("up" | "down")] => (Some(Framework::Diesel), way == "down"),
+        [_, way @ ("do" | "undo"), ..] => (Some(Framework::Postgrator), way == "undo"),
+        _ if folder.rsplit('/').next() == Some("revert") => (Some(Framework::Sqitch), true),
+        // `1.people.rollback.sql`, `undo.sql`: the word stands by itself. In `add_thumbs_down.sql` it does not.
+        [word] | [_, .., word] if BACK.contains(&word) => (None, true),
+        ref parts => (None, parts.iter().skip(1).any(|part| BACK.contains(part))),
     };
-    let is_sent_whole = stem.ends_with(".up") || stem.ends_with(".down");
-    PathFacts { is_sent_whole, direction: if back { Direction::Down } else { Direction::Up }, repeats, is_flyway }
+    let direction = if back { Direction::Down } else { Direction::Up };
+    PathFacts { is_sent_whole: framework == Some(Framework::GolangMigrate), direction, repeats, is_flyway, framework }
+}
+
+/// The paths of the files that `x_down.sql` or `x-rollback.sql` would undo. Only where one of them exists is it a way back.
+pub(crate) fn undone_by(path: &str) -> Vec<String> {
+    let stem = stem(path);
+    let Some(at) = stem.rfind(['_', '-']).filter(|at| BACK.contains(&stem[at + 1..].to_ascii_lowercase().as_str()))
+    else {
+        return Vec::new();
+    };
+    let (base, mark, ending) = (&stem[..at], &stem[at..=at], &path[stem.len()..]);
+    let ups = ["up", "UP", "Up", "do", "apply", "deploy"].map(|word| format!("{base}{mark}{word}{ending}"));
+    ups.into_iter().chain([format!("{base}{ending}")]).collect()
 }
 
 #[cfg(test)]
@@ -66,7 +91,10 @@ mod tests {
             ("revert/people.sql", Down),
             ("2024-01-01-000000_x/down.sql", Down),
             ("2024-01-01-000000_x/up.sql", Up),
-            ("m/users_rollback.sql", Down),
+            ("m/0005_add_thumbs_down.sql", Up),
+            ("m/0001.users.rollback.sql", Down),
+            ("m/0001_INIT.DOWN.SQL.gz", Down),
+            ("m/001.do.undo.sql", Up),
             ("m/breakdown.sql", Up),
             ("-", Up),
         ] {

@@ -98,7 +98,13 @@ fn steps(places: &[FileOrder], paths: &[&str], mut files: Vec<usize>) -> Vec<Ste
         let place = &places[*file];
         let path = paths[*file];
         // `1.0-after.sql` comes after `1.0.sql`, and `1.0-rc1.sql` before it.
-        (place.again, &place.versions, place.back, !place.early, path.strip_suffix(".sql").unwrap_or(path))
+        (
+            place.again,
+            &place.versions,
+            place.back || place.may_be_back,
+            !place.early,
+            path.strip_suffix(".sql").unwrap_or(path),
+        )
     };
     files.sort_by(|a, b| key(a).cmp(&key(b)));
     let forward = files.iter().map(|file| &places[*file]).filter(|place| !place.again && !place.back);
@@ -196,6 +202,8 @@ struct FileOrder {
     again: bool,
     baseline: bool,
     back: bool,
+    /// It ends as `x_down.sql` does.
+    may_be_back: bool,
     /// It leads to a version that was not released yet.
     early: bool,
     depth: usize,
@@ -260,6 +268,7 @@ impl FileOrder {
             again: repeats,
             baseline: is_flyway && stem.starts_with('b'),
             back: direction == Direction::Down,
+            may_be_back: !is_flyway && !names::undone_by(name).is_empty(),
             early: ["-rc", "-alpha", "-beta", ".rc", ".alpha", ".beta"].iter().any(|word| stem.contains(word)),
             depth,
         }

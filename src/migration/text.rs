@@ -1,10 +1,11 @@
 //! A text that is to be planned, and what is known of it beside its bytes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
-use super::{Direction, Migration, Unreadable};
+use super::{Direction, FileSummary, MigrationFile, Reading, Unreadable, flyway};
 use crate::sql::{Dialect, Source, Statement};
 
 /// A text with statements.
@@ -12,8 +13,10 @@ use crate::sql::{Dialect, Source, Statement};
 pub struct Text {
     /// How messages call it: a path, `-`, or `-e`.
     pub name: String,
-    /// What stands in it.
-    pub bytes: Vec<u8>,
+    /// What stands in it. Tenants share it.
+    pub bytes: Arc<Vec<u8>>,
+    /// How it is to be read.
+    pub reading: Reading,
     /// How the journal knows it, where it is a file.
     pub id: Option<FileId>,
     /// The databases that it begins in: each statement runs in all of them before the next one. Without any it goes on where the
@@ -26,21 +29,30 @@ pub struct Text {
 impl Text {
     /// A text of which nothing was asked yet.
     pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> Self {
-        Self { name: name.into(), bytes: bytes.into(), id: None, databases: Vec::new(), runs: BTreeMap::new() }
+        let (bytes, reading) = (Arc::new(bytes.into()), Reading::default());
+        Self { name: name.into(), bytes, reading, id: None, databases: Vec::new(), runs: BTreeMap::new() }
     }
 
-    /// Gives the statements of one way, and says how many belong to the other one.
+    /// Gives the statements of one way, and says what the text was taken for.
     ///
     /// # Errors
-    /// As [`Migration::each`].
+    /// As [`MigrationFile::each`].
     pub(crate) fn each(
         &self,
         way: Direction,
         dialect: Dialect,
         visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
-    ) -> Result<usize, Unreadable> {
+    ) -> Result<FileSummary, Unreadable> {
         let source = Source::new(&self.bytes);
-        Migration::read(&self.name, source.text(), dialect).each(way, &source, visit)
+        MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }
+            .each(way, dialect, visit)
+    }
+
+    /// Whether Flyway's settings for it say that it is not to run.
+    pub(crate) fn is_switched_off(&self) -> bool {
+        let is_flyway = self.reading.framework.is_none_or(|framework| framework == super::Framework::Flyway);
+        let config = flyway::script_config(&self.name, "", &self.reading);
+        is_flyway && !config.runs && config.fault.is_none()
     }
 }
 
@@ -54,7 +66,7 @@ pub struct FileId {
 }
 
 impl FileId {
-    /// The encoding and the line ends do not count: git and editors change them.
+    /// `bytes` are decoded. A byte order mark and the line ends do not count: git and editors change them.
     pub(crate) fn new(name: impl Into<String>, bytes: &[u8]) -> Self {
         let source = Source::new(bytes);
         let mut hash = Sha256::new();
@@ -98,8 +110,7 @@ mod tests {
         let checksum = |bytes: &[u8]| FileId::new("a.sql", bytes).checksum;
         // printf 'DO 1;\nDO 2;\n' | sha256sum
         let plain = "50d7a5ce553196eb7820de42d32f96aa47416b8bd6c79889898ab578c979171b";
-        let utf16: Vec<u8> = "\u{feff}DO 1;\r\nDO 2;".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [&b"DO 1;\nDO 2;\n"[..], b"DO 1;\r\nDO 2;\r\n\r\n", b"\xef\xbb\xbfDO 1;\rDO 2;", &utf16] {
+        for bytes in [&b"DO 1;\nDO 2;\n"[..], b"DO 1;\r\nDO 2;\r\n\r\n", b"\xef\xbb\xbfDO 1;\rDO 2;"] {
             assert_eq!(checksum(bytes), plain);
         }
         assert_ne!(checksum(b"DO 1;\n\nDO 2;\n"), plain);

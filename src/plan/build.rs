@@ -33,6 +33,7 @@ pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         passes: if refused { Vec::new() } else { passes(&statements) },
         statements,
         files: PlannedFiles::default(),
+        read_as: Vec::new(),
         left_out: 0,
         nodes: situation.nodes.to_vec(),
         policy: situation.policy.clone(),

@@ -1,5 +1,7 @@
 //! Takes secrets out of a plan, for people and for the journal.
 
+use std::borrow::Cow;
+
 use super::{Plan, PlannedStatement, Watch};
 use crate::ddl::Reason;
 use crate::ddl::ast::ClauseSummary;
@@ -9,7 +11,12 @@ impl Plan {
     /// The plan as it may be shown: what may be a secret is left out of the statements' texts. It cannot be run.
     #[must_use]
     pub fn shown(&self) -> Self {
-        let mut plan = self.clone();
+        self.clone().into_shown()
+    }
+
+    /// The same without a copy.
+    pub(crate) fn into_shown(self) -> Self {
+        let mut plan = self;
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
             hide(&mut statement.source.sql);
             hide(&mut statement.execute);
@@ -88,5 +95,7 @@ fn replayed(watches: &mut [Watch]) -> impl Iterator<Item = &mut String> {
 }
 
 fn hide(text: &mut String) {
-    *text = without_secrets(text).into_owned();
+    if let Cow::Owned(hidden) = without_secrets(text) {
+        *text = hidden;
+    }
 }

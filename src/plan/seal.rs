@@ -64,7 +64,10 @@ impl Plan {
     /// Says what the plan rests on, and seals it. Nothing of it may change afterwards.
     pub(crate) fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
         self.basis = Some(Basis::of(parts));
-        let hash = serde_json::to_value(&*self).map(seal_of).unwrap_or_default();
+        // The same as `seal_of`, without two more copies of each statement.
+        let mut hasher = Sha256::new();
+        let hash =
+            serde_json::to_writer(&mut hasher, &*self).map(|()| format!("{:x}", hasher.finalize())).unwrap_or_default();
         if let Some(basis) = &mut self.basis {
             basis.hash = hash;
         }

@@ -11,6 +11,7 @@ use super::{LateCheck, Need, Policy, Rates, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::dml::{Chunks, Routine};
+use crate::migration::FileSummary;
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
 
@@ -397,6 +398,9 @@ pub struct Plan {
     /// The files, and what the journal records of them.
     #[serde(default, flatten)]
     pub files: PlannedFiles,
+    /// What each file was taken for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_as: Vec<FileSummary>,
     /// How many statements of the files belong to the other way (up or down), and are not part of the plan.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
@@ -471,6 +475,12 @@ impl Plan {
     /// Whether a pass takes nodes out of rotation.
     pub(crate) fn rolls(&self) -> bool {
         self.passes.iter().any(|pass| pass.method == Method::Rsu)
+    }
+
+    /// Notes what its files were taken for.
+    pub(crate) fn take_summaries(&mut self, files: Vec<FileSummary>) {
+        self.left_out = files.iter().map(|file| file.other_way).sum();
+        self.read_as = files;
     }
 
     /// Notes its files. One that was given no database is recorded in the first that it changes.

@@ -8,6 +8,7 @@ pub mod live;
 pub mod metrics;
 pub mod page;
 pub mod plan;
+mod plan_markdown;
 mod printable;
 pub mod run;
 pub mod status;
@@ -20,6 +21,7 @@ pub mod verify;
 pub mod verify_rows;
 
 pub use fold::fold;
+pub(crate) use plan_markdown::markdown;
 pub use printable::{json, page};
 pub(crate) use printable::{one_line, printable};
 pub use style::{Style, table};

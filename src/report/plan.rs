@@ -1,14 +1,16 @@
 //! A plan on a page: the verdict, one table, then only what a person has to decide on. The rest on request.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write;
 
 use super::style::count;
 use super::{Style, files, one_line, printable, table};
 use crate::ddl;
+use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Costs, DATA_LOSS, Destroyed, ID_STEPS, Method, Plan, PlannedStatement, WRITES_FENCED, seconds};
+use crate::reason_code::STALL_UNKNOWN;
 
 /// How much a page says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,25 +23,52 @@ pub enum Detail {
 
 /// Renders the plan, and what the checks have to say, for a person.
 pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
+    let mut page = heading(plan, findings, detail, style);
     if plan.statements.is_empty() {
-        return files::pending(plan);
+        return page;
     }
-    let mut page = verdict(plan, findings, style) + &files::pending(plan);
     let folded = files::fold_tenants(plan);
-    let mut overview = table(style, ["#", "what", "object", "the server does", "method", "stall", "total"]);
+    let mut overview = table(style, HEADINGS);
     for statement in &folded.statements {
-        overview.add_row([
-            statement.index.to_string(),
-            what(statement),
-            one_line(statement.effect.object.as_deref().unwrap_or_default()).into_owned(),
-            server_does(statement, detail),
-            how(statement).to_owned(),
-            time(statement.estimate.stall_seconds),
-            time(statement.estimate.total_seconds),
-        ]);
+        overview.add_row(row(statement, detail));
     }
     let _ = writeln!(page, "\n{overview}\n");
-    let mut said = HashMap::new();
+    page += &details(plan, &folded, findings, detail, style);
+    if detail == Detail::Brief {
+        page.push_str("More about each statement: add `-v`.\n");
+    }
+    page
+}
+
+/// The lines above the table.
+pub(super) fn heading(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
+    let first = match (plan.statements.is_empty(), &plan.files.once) {
+        (false, _) => unknown_tables(plan, style) + &verdict(plan, findings, style),
+        (true, None) => "There is nothing to run.\n".to_owned(),
+        (true, Some(_)) => String::new(),
+    };
+    first + &files::pending(plan) + &read_as(plan, detail)
+}
+
+/// The columns of the table.
+pub(super) const HEADINGS: [&str; 7] = ["#", "what", "object", "the server does", "method", "stall", "total"];
+
+/// A statement in the table.
+pub(super) fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
+    [
+        statement.index.to_string(),
+        what(statement),
+        one_line(statement.effect.object.as_deref().unwrap_or_default()).into_owned(),
+        server_does(statement, detail),
+        how(statement).to_owned(),
+        time(statement.estimate.stall_seconds),
+        time(statement.estimate.total_seconds),
+    ]
+}
+
+/// What stands below the table. `folded` is the plan with one statement for tenants that are alike.
+pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
+    let (mut page, mut said) = (String::new(), HashMap::new());
     for statement in &folded.statements {
         match detail {
             Detail::Full => explained(&mut page, statement, style),
@@ -48,6 +77,61 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
     }
     checks(&mut page, findings, detail, style);
     end(&mut page, plan, detail);
+    page
+}
+
+/// The reason that a statement was judged by the worst case, where it is refused for want of its table.
+fn lacks_table(statement: &PlannedStatement) -> Option<&ddl::Reason> {
+    let is_for_its_cost =
+        statement.method == Method::Refuse && statement.decided_by.iter().any(|code| code == STALL_UNKNOWN);
+    statement.reasons.iter().find(|reason| is_for_its_cost && ddl::is_of_an_unknown_table(reason))
+}
+
+/// Without a cluster and a dump a refusal says little about the statement, and the reader must know that first.
+fn unknown_tables(plan: &Plan, style: Style) -> String {
+    let lacking = plan.statements.iter().filter(|statement| plan.nodes.is_empty() && lacks_table(statement).is_some());
+    let tables: BTreeSet<&str> = lacking.filter_map(|statement| statement.effect.object.as_deref()).collect();
+    let which = match (tables.first(), tables.len()) {
+        (None, _) => return String::new(),
+        (Some(table), 1) => format!("The table {table} is"),
+        (Some(table), all) => format!("The table {table} and {} more are", all - 1),
+    };
+    format!(
+        "{}\n",
+        style.warn(&one_line(&format!("{which} unknown, so the worst case is assumed. Add `--schema DUMP`.")))
+    )
+}
+
+/// What the files were taken for. That one is plain SQL is said on request.
+fn read_as(plan: &Plan, detail: Detail) -> String {
+    let mut groups: Vec<(&FileSummary, usize)> = Vec::new();
+    for file in plan.read_as.iter().filter(|file| file.evidence != Evidence::None || detail == Detail::Full) {
+        match groups.iter_mut().find(|(first, _)| (first.framework, first.evidence) == (file.framework, file.evidence))
+        {
+            Some((_, others)) => *others += 1,
+            None => groups.push((file, 0)),
+        }
+    }
+    let mut page = String::new();
+    for (first, others) in groups {
+        let by = match first.evidence {
+            Evidence::Setting => ", by the setting",
+            Evidence::Header => ", by the first line",
+            Evidence::Name => ", by the name",
+            Evidence::Marks => ", by the marks",
+            Evidence::None => "",
+        };
+        let more = if others > 0 { format!(" and {others} more") } else { String::new() };
+        let _ = writeln!(page, "Read as {}{by}: {}{more}.", first.framework.title(), one_line(&first.file));
+    }
+    for file in plan.read_as.iter().filter(|file| file.skipped > 0) {
+        let why = match file.framework {
+            Framework::Flyway => "`shouldExecute` is false",
+            Framework::Liquibase => "switched off, for another `dbms`, or outside of a changeset",
+            _ => "before the first mark",
+        };
+        let _ = writeln!(page, "Left out of {}: {} ({why}).", one_line(&file.file), count(file.skipped, "statement"));
+    }
     page
 }
 
@@ -141,8 +225,10 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
         Method::Refuse => style.bad("REFUSE"),
         _ => style.good(how(statement)),
     };
-    let first_line = printable(statement.source.sql.lines().next().unwrap_or_default());
-    let more = if statement.source.sql.lines().nth(1).is_some() { " ..." } else { "" };
+    // A line of a dump may be megabytes.
+    let first_line: String = statement.source.sql.lines().next().unwrap_or_default().chars().take(1_000).collect();
+    let more = if first_line.len() < statement.source.sql.trim_end().len() { " ..." } else { "" };
+    let first_line = printable(&first_line);
     let _ = writeln!(page, "{}. {name}  {first_line}{more}  {}", statement.index, style.dim(&place));
     if let Some(written) = &statement.source.written {
         item(page, style, "written", "", &one_line(written));
@@ -163,6 +249,12 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     head(page, statement, style);
     for instead in statement.destroys.iter().filter_map(Destroyed::instead) {
         item(page, style, "instead", "", &instead);
+    }
+    // Ways around a cost that may not be there would mislead.
+    if let Some(reason) = lacks_table(statement) {
+        item(page, style, "why", &reason.code, &reason.text);
+        page.push('\n');
+        return;
     }
     if refused {
         let decided = |reason: &&ddl::Reason| reason.code != DATA_LOSS && statement.decided_by.contains(&reason.code);
@@ -325,7 +417,6 @@ fn end(page: &mut String, plan: &Plan, detail: Detail) {
         }
     }
     if detail == Detail::Brief {
-        page.push_str("More about each statement: add `-v`.\n");
         return;
     }
     let _ = write!(page, "For MariaDB {}.", printable(&plan.server_version));

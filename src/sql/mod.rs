@@ -4,12 +4,14 @@
 //! reads one statement as a server of the dialect's version would: what an executable comment holds is either
 //! visible or not there. `docs/dev/sql.md` has more.
 
+mod abridged;
 mod client;
 mod cursor;
 mod definer;
 mod dialect;
 mod functions;
 mod lexer;
+mod mistyped;
 mod position;
 mod quote;
 mod secret;
@@ -22,6 +24,7 @@ mod table_name;
 mod token_list;
 mod version;
 
+pub(crate) use abridged::abridged;
 pub(crate) use client::{UNSAFE_CHARSETS, dialect_after_set, is_for_one_node};
 pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
@@ -30,6 +33,7 @@ pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
 pub(crate) use lexer::without_comments;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
+pub(crate) use mistyped::{is_invisible, is_typographic_quote, mistake, stray, stray_character};
 pub use position::{LineIndex, Position};
 pub(crate) use quote::{hex_text, leading_name};
 pub use quote::{quote_name, quote_text};

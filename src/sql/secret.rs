@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{Dialect, ServerVersion, Token, TokenKind, tokens};
+use super::{Dialect, Lexer, ServerVersion, Token, TokenKind};
 
 /// Words after which a secret may stand.
 const SENSITIVE_WORDS: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPTION_KEY"];
@@ -12,9 +12,9 @@ const TABLES: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTI
 
 /// Whether the text of a statement may hold a secret. Rather yes than no.
 pub(crate) fn may_hold_secret(sql: &str) -> bool {
-    let upper = sql.to_uppercase();
-    let mut words = upper.split(|c: char| !(c.is_alphanumeric() || c == '_'));
-    let hinted = words.any(|word| SENSITIVE_WORDS.contains(&word) || word == "CONNECTION");
+    let mut words = sql.split(|c: char| !(c.is_alphanumeric() || c == '_'));
+    let hinted =
+        words.any(|word| SENSITIVE_WORDS.iter().chain(&["CONNECTION"]).any(|hint| hint.eq_ignore_ascii_case(word)));
     hinted && (!is_about_a_table(sql) || sets_password(sql)) || has_secret_variable(sql)
 }
 
@@ -27,11 +27,12 @@ fn has_secret_variable(sql: &str) -> bool {
             || parts.any(|part| matches!(part, "pw" | "auth" | "apikey"))
     };
     // Most statements end here.
-    if !(sql.contains('@') || sql.to_ascii_lowercase().contains("_auth")) {
+    let names_auth =
+        |(at, _)| sql.as_bytes().get(at..at + 5).is_some_and(|word: &[u8]| word.eq_ignore_ascii_case(b"_auth"));
+    if !(sql.contains('@') || sql.match_indices('_').any(names_auth)) {
         return false;
     }
-    let tokens = read(sql);
-    let mut rest = tokens.iter().skip_while(|token| {
+    let mut rest = read(sql).skip_while(|token| {
         let variable = token.kind == TokenKind::Variable && sensitive(token.text(sql));
         !(variable || token.kind == TokenKind::Word && token.text(sql).to_ascii_lowercase().ends_with("_auth"))
     });
@@ -98,14 +99,12 @@ fn quoted_secret(sql: &str) -> Option<Range<usize>> {
 }
 
 /// With every executable comment visible, whichever version it is for.
-fn read(sql: &str) -> Vec<Token> {
-    tokens(sql, Dialect::new(ServerVersion::new(99, 99, 99)))
+fn read(sql: &str) -> impl Iterator<Item = Token> {
+    Lexer::new(sql, Dialect::new(ServerVersion::new(99, 99, 99))).significant()
 }
 
 fn is_about_a_table(sql: &str) -> bool {
-    let tokens = read(sql);
-    let words = |token: &&Token| token.kind == TokenKind::Word;
-    let mut head = tokens.iter().take(8).take_while(words);
+    let mut head = read(sql).take(8).take_while(|token| token.kind == TokenKind::Word);
     let begins = head.next().is_some_and(|first| first.is_any(sql, TABLES));
     begins && head.any(|token| token.is_any(sql, &["TABLE", "INDEX"]))
 }
@@ -113,7 +112,7 @@ fn is_about_a_table(sql: &str) -> bool {
 /// Whether a password is given to somebody; the options of a table do it as well: CONNECTION of FEDERATED and CONNECT,
 /// COMMENT of SPIDER.
 fn sets_password(sql: &str) -> bool {
-    let tokens = read(sql);
+    let tokens: Vec<Token> = read(sql).collect();
     let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     let text = |at: usize| tokens.get(at).is_some_and(|token| token.kind == TokenKind::String);
     tokens.iter().enumerate().any(|(at, token)| match token.kind {

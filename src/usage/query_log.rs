@@ -5,6 +5,9 @@ use std::collections::HashMap;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
+use crate::ddl::ast::Kind;
+use crate::sql::{Dialect, Lexer, ServerVersion, is_invisible};
+
 /// A query that was seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
@@ -16,6 +19,20 @@ pub struct Seen {
     pub count: u64,
     /// When it was seen last, in seconds since 1970.
     pub last: Option<i64>,
+}
+
+impl Seen {
+    /// Whether it begins as a statement does. A file of any other kind has lines too.
+    pub(crate) fn is_sql(&self) -> bool {
+        let dialect = Dialect::new(ServerVersion::new(99, 99, 99));
+        let mut words = Lexer::new(&self.text, dialect).significant().filter(|token| !token.is_punct(b'('));
+        let Some((first, second)) = words.next().map(|first| (first, words.next())) else { return false };
+        // `name: value` would pass for a label, and `update,17` for a statement.
+        let is_data = second.is_some_and(|next| next.is_punct(b':') || next.is_punct(b',') || next.is_punct(b'='));
+        !is_data
+            && (first.is_any(&self.text, &["ALTER", "CREATE", "DROP", "RENAME", "SET", "START", "WITH"])
+                || crate::ddl::parse(first.text(&self.text), dialect).kind != Kind::Unknown)
+    }
 }
 
 /// A statement is truncated to this length: the names that it uses come earlier.
@@ -69,7 +86,7 @@ impl Log {
         if self.text.is_empty() {
             let mut words = trimmed.trim_end_matches(';').split_whitespace();
             let first = words.next().unwrap_or_default();
-            if first.eq_ignore_ascii_case("use") {
+            if first.eq_ignore_ascii_case("use") && words.clone().count() == 1 {
                 self.database = words.next().map(|name| name.trim_matches('`').to_owned());
                 return None;
             }
@@ -84,7 +101,8 @@ impl Log {
             }
         }
         self.add(line);
-        (trimmed.ends_with(';') || trimmed.ends_with("\\G")).then(|| self.end())?
+        // A list of queries may have no semicolons, and none of them may be lost.
+        (trimmed.ends_with(';') || trimmed.ends_with("\\G") || self.text.len() >= LONGEST).then(|| self.end())?
     }
 
     /// The query that stands open at the end of the file.
@@ -97,7 +115,11 @@ impl Log {
 
     fn add(&mut self, line: &str) {
         if self.text.len() < LONGEST {
-            self.text.push_str(line);
+            // What was pasted from a chat has other spaces, which would become parts of names.
+            match line.is_ascii() {
+                true => self.text.push_str(line),
+                false => self.text.extend(line.chars().map(|char| if is_invisible(char) { ' ' } else { char })),
+            }
             self.text.push('\n');
         }
     }

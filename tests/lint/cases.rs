@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use galera_schema::lint::{
     Context, History, LintConfig, LintedFile, Settings, drop_needless, fold_causes, fold_repeated, lint_in, name_others,
 };
-use galera_schema::migration::histories;
+use galera_schema::migration::{MigrationFile, histories};
 use galera_schema::report::lint::human;
 
 use super::{project, sorted};
@@ -37,7 +37,8 @@ fn report(case: &Path) -> String {
         for step in steps {
             history.newest = step.newest;
             let (name, text) = (names[step.file].clone(), read_to_string(&paths[step.file]).unwrap());
-            let findings = lint_in(&name, &text, &context, &settings, &mut |follow| follow(&mut history));
+            let findings =
+                lint_in(MigrationFile::new(&name, &text), &context, &settings, &mut |follow| follow(&mut history));
             linted.push(LintedFile { findings, key: name.clone(), path: name, text });
         }
     }

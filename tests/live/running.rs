@@ -73,6 +73,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         server_version: String::new(),
         statements,
         files: Default::default(),
+        read_as: Vec::new(),
         left_out: 0,
         passes,
         nodes: sandbox.nodes().iter().map(|node| node.name().to_owned()).collect(),

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use clap::ValueEnum;
+
 use crate::cli::planning::RequestArgs;
-use crate::cli::terminal::output::Format;
 use crate::cli::terminal::{output, screen};
-use crate::cli::{Global, input};
+use crate::cli::{Global, beside};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Journal, Offline};
 use crate::ddl::model::Catalog;
@@ -17,7 +18,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
 use crate::run::OpenRun;
-use crate::sql::{ServerVersion, Source};
+use crate::sql::ServerVersion;
 use crate::{engine, report};
 
 /// Says, statement by statement, what the server will do, which method, what it will cost and why.
@@ -52,6 +53,17 @@ pub(crate) struct Args {
     connection: ConnectionArgs,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// For a person.
+    #[default]
+    Human,
+    /// For a program.
+    Json,
+    /// A comment for a pull request.
+    Markdown,
+}
+
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let (plan, findings, run) = match args.server_version {
         Some(version) => (offline(&args, version, global)?, Vec::new(), None),
@@ -60,18 +72,25 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             (planned.plan, planned.findings, run)
         }
     };
-    let shown = plan.shown();
+    let to_save = args.out.as_ref().map(|path| (plan.clone(), path));
+    let shown = plan.into_shown();
     match args.format {
         Format::Human => {
             let style = screen::of_stdout();
             let first = run.as_ref().map_or_else(String::new, |run| report::run::open(run, style));
             output::print(&format!("{first}{}", report::plan::human(&shown, &findings, global.detail(), style)))?;
         }
+        Format::Markdown => {
+            if let Some(run) = &run {
+                output::note(report::run::open(run, screen::of_stderr()).trim_end());
+            }
+            output::print(&report::markdown(&shown, &findings, global.detail()))?;
+        }
         Format::Json => {
             output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
         }
     }
-    let refused = plan.refused().next().is_some();
+    let refused = shown.refused().next().is_some();
     match planner::failure(&findings) {
         // What the plan says is the answer; that the cluster is not ready for it either is printed with it.
         Some(failure) if !refused || failure.code == ExitCode::Unobservable => {
@@ -84,8 +103,8 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
         _ => {}
     }
-    if let Some(path) = &args.out {
-        save(&plan, path)?;
+    if let Some((plan, path)) = &to_save {
+        save(plan, path)?;
     }
     Ok(if refused { ExitCode::No } else { ExitCode::Done })
 }
@@ -151,6 +170,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     let way = args.request.way();
     let before = catalog.clone();
     let analyzer = Analyzer { texts: &texts, way, database, profile: &profile };
+    analyzer.check_size().map_err(unreadable)?;
     let mut kept = Keeping::default();
     if let Some(time) = policy.keep_dropped {
         let written = analyzer.analyze(&mut catalog, &Replacements::new()).map_err(unreadable)?;
@@ -158,10 +178,10 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         catalog = before;
     }
     let analyses = analyzer.analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut kept.instead);
-    let Analyses { statements: mut analyses, left_out } = analyses.map_err(unreadable)?;
+    let Analyses { statements: mut analyses, files } = analyses.map_err(unreadable)?;
     kept.explain(&mut analyses);
     if analyses.is_empty() {
-        return Err(planner::nothing_to_do(&texts, way, left_out));
+        planner::may_be_empty(&texts, way, &files)?;
     }
     let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
     let situation = Situation {
@@ -170,13 +190,12 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         ..Situation::new(&version, &policy, &home)
     };
     let mut plan = build(analyses, &situation);
-    plan.left_out = left_out;
+    plan.take_summaries(files);
     Ok(plan)
 }
 
 fn read_dump(path: &Path, profile: &ServerProfile) -> Result<Catalog, Failure> {
-    let bytes = input::read_file(path)?;
-    let mut catalog = Catalog::from_dump(Source::new(&bytes).text(), profile.settings.clone());
+    let mut catalog = Catalog::from_dump(&beside::dump(path, profile.settings.dialect)?, profile.settings.clone());
     catalog.read_whole();
     Ok(catalog)
 }

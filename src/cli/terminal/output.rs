@@ -4,7 +4,7 @@
 //! The answer goes to stdout. A reader who has gone away (`| head`) is no error.
 
 use std::fs::Permissions;
-use std::io::{ErrorKind, Write};
+use std::io::{BufWriter, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -124,9 +124,28 @@ fn printed(written: std::io::Result<()>) -> Result<(), Failure> {
 
 /// Prints a value as indented JSON.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let text = serde_json::to_string_pretty(value)
-        .map_err(|error| Failure::unobservable(format!("The answer could not be put into JSON: {error}.")))?;
-    print_exactly(&format!("{}\n", report::json(&text)))
+    // A plan holds its statements twice, so its text is not kept in memory.
+    let mut stdout = JsonOutput(BufWriter::new(std::io::stdout().lock()));
+    let written = match serde_json::to_writer_pretty(&mut stdout, value) {
+        Err(error) if !error.is_io() => {
+            return Err(Failure::unobservable(format!("The answer could not be put into JSON: {error}.")));
+        }
+        written => written.map_err(std::io::Error::from),
+    };
+    printed(written.and_then(|()| stdout.write_all(b"\n")).and_then(|()| stdout.flush()))
+}
+
+/// Passes JSON through [`report::json`]. The serializer parts a string only at its escapes, so each piece is whole text.
+struct JsonOutput<W>(W);
+
+impl<W: Write> Write for JsonOutput<W> {
+    fn write(&mut self, piece: &[u8]) -> std::io::Result<usize> {
+        self.0.write_all(report::json(&String::from_utf8_lossy(piece)).as_bytes()).map(|()| piece.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Says on stderr which run is open, before anything else that a command says.

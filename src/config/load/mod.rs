@@ -1,7 +1,6 @@
 //! Files, environment and command line become [`Settings`].
 
 use std::collections::BTreeSet;
-use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,10 +9,11 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::file::{self, File, Text};
 use super::option_file::{self, ClientOptions};
-use super::read::read_file;
+use super::read::read_settings;
 use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
+use crate::migration::Framework;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 
 /// The configuration file when none is named.
@@ -55,6 +55,8 @@ pub struct Offline {
     pub policy: Policy,
     /// `[lint]`.
     pub lint: LintConfig,
+    /// `[migrations] framework`.
+    pub framework: Option<Framework>,
 }
 
 impl Offline {
@@ -66,7 +68,7 @@ impl Offline {
         let (path, text) = read(named_or_default(config))?;
         let file = file::parse(&path, &text)?;
         let source = Source { path: &path, text: &text, environment: &Environment::default() };
-        Ok(Self { policy: source.policy(&file.policy)?, lint: file.lint })
+        Ok(Self { policy: source.policy(&file.policy)?, lint: file.lint, framework: file.migrations.framework })
     }
 }
 
@@ -77,9 +79,11 @@ fn named_or_default(config: Option<&Path>) -> Option<&Path> {
 
 fn read(config: Option<&Path>) -> Result<(PathBuf, String), ConfigError> {
     let Some(path) = config else { return Ok((PathBuf::new(), String::new())) };
-    let text = read_file(path)
-        .and_then(|bytes| String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error)))
-        .map_err(|error| ConfigError::in_file(path, format!("cannot be read: {error}")))?;
+    let bytes = read_settings(path).map_err(|error| ConfigError::in_file(path, format!("cannot be read: {error}")))?;
+    let text = String::from_utf8(bytes).map_err(|error| {
+        let (text, at) = (String::from_utf8_lossy(error.as_bytes()), error.utf8_error().valid_up_to());
+        ConfigError::at(path, &text, at, "this byte is not UTF-8; save the file as UTF-8")
+    })?;
     Ok((path.to_owned(), text))
 }
 

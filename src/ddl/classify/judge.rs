@@ -323,13 +323,22 @@ fn lock_named(word: &str) -> Option<Lock> {
     [Lock::None, Lock::Shared, Lock::Exclusive].into_iter().find(|lock| lock.keyword() == word)
 }
 
+const NOT_KNOWN: &str = " is not known";
+
+/// Whether a reason says that the worst case was assumed because nothing is known of the table.
+pub(crate) fn is_of_an_unknown_table(reason: &Reason) -> bool {
+    reason.code == reason_code::MISSING_FACT && reason.text.contains(NOT_KNOWN) && reason.text.ends_with(GIVE_A_DUMP)
+}
+
+const GIVE_A_DUMP: &str = "Give a dump with --schema, or a cluster.";
+
 fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Reason {
     let table = statement.objects.first().map_or_else(|| "the table".to_owned(), |object| object.qualified(None));
     let what = match applied.before.as_deref() {
         None if statement.operations().iter().any(|operation| retypes(operation)) => {
-            format!("The definition of {table} is not known, nor whether the new type cuts values")
+            format!("The definition of {table}{NOT_KNOWN}, nor whether the new type cuts values")
         }
-        None => format!("The definition of {table} is not known"),
+        None => format!("The definition of {table}{NOT_KNOWN}"),
         Some(before) if before.incomplete => {
             format!("The definition of {table} holds something that was not understood")
         }
@@ -347,10 +356,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
     };
     Reason::new(
         reason_code::MISSING_FACT,
-        format!(
-            "{what}, so the worst case is assumed: {}. Give a dump with --schema, or a cluster.",
-            algorithm.keyword()
-        ),
+        format!("{what}, so the worst case is assumed: {}. {GIVE_A_DUMP}", algorithm.keyword()),
     )
 }
 

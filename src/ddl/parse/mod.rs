@@ -15,11 +15,19 @@ mod partition;
 mod types;
 
 use super::ast::{Assignment, Scope, Statement};
-use crate::sql::{self, Cursor, Dialect, TokenKind};
+use crate::sql::{Cursor, Dialect, Lexer, Token, TokenKind};
 
 /// Reads one statement, as [`crate::sql::split`] gives it.
 pub fn parse(text: &str, dialect: Dialect) -> Statement {
-    let tokens = sql::tokens(text, dialect);
+    let mut all = Lexer::new(text, dialect).significant();
+    let mut tokens: Vec<Token> = all.by_ref().take(2).collect();
+    // Only the ends of a row change are read here, and between them may stand millions of values.
+    if tokens.first().is_some_and(|verb| verb.is_any(text, &["INSERT", "REPLACE", "UPDATE", "DELETE"])) {
+        tokens.extend(all.last());
+    } else {
+        tokens.reserve(text.len() / 8 + 32);
+        tokens.extend(all);
+    }
     let mut cursor = Cursor::new(text, dialect, &tokens);
     let set_statement = cursor.set_statement();
     let mark = cursor.mark();

@@ -42,11 +42,12 @@ use crate::config::Settings;
 use crate::ddl::Loss;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
-use crate::migration::{Direction, Text, Unreadable};
+use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
 use crate::plan::{Analyzer, Named, Override, Plan, Rates, named_in_plan, reanalyze};
+use crate::sql::{Dialect, ServerVersion};
 
 /// The default timeout for queries that check rows.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -160,8 +161,9 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
 
     let Selected { texts, files, findings } = planning.select(request).await?;
     if texts.is_empty() && files.once.is_some() {
-        return Ok(Planned { plan: planning.only_records(files), findings, losses_alone: BTreeMap::new() });
+        return Ok(Planned { plan: planning.only_records(files, Vec::new()), findings, losses_alone: BTreeMap::new() });
     }
+    Analyzer { texts: &texts, way, database, profile: &planning.profile }.check_size().map_err(unreadable)?;
     let texts = planning.expand_calls(texts, way, database).await;
     let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
     let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
@@ -171,7 +173,9 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     };
     let analyses = analyze(&mut tables.catalog)?;
     if analyses.statements.is_empty() {
-        return Err(nothing_to_do(&texts, way, analyses.left_out));
+        may_be_empty(&texts, way, &analyses.files)?;
+        let plan = planning.only_records(PlannedFiles::default(), analyses.files);
+        return Ok(Planned { plan, findings, losses_alone: BTreeMap::new() });
     }
     let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
     let (unparsed, rehearsed) = tokio::join!(
@@ -180,9 +184,8 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
     );
     let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
     rehearsed.refused.extend(unparsed);
-    let mut planned = decide(&planning, tables, rehearsed, files).await?;
+    let mut planned = decide(&planning, tables, rehearsed, files, analyses.files).await?;
     planned.findings.extend(findings);
-    planned.plan.left_out = analyses.left_out;
     Ok(planned)
 }
 
@@ -210,7 +213,7 @@ pub(crate) async fn recheck(
     let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
     let analyses = analyze(&mut tables.catalog)?;
     let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
-    decide(&planning, tables, rehearsed, saved.files.clone()).await
+    decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
 }
 
 /// The stages that a new plan and a saved one end with.
@@ -219,6 +222,7 @@ async fn decide(
     mut tables: KnownTables,
     rehearsed: Rehearsed,
     files: PlannedFiles,
+    read_as: Vec<FileSummary>,
 ) -> Result<Planned, Failure> {
     let Rehearsed { mut analyses, refused, finding } = rehearsed;
     tables.findings.extend(finding);
@@ -228,6 +232,7 @@ async fn decide(
     let losses_alone = analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
     let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
     plan.take_files(files);
+    plan.take_summaries(read_as);
     tables.findings.extend(tenants::differences(&plan, &tables.definitions));
     planning.order_and_seal(&tables, &mut plan).await;
     let findings = planning.preflight(tables, &plan).await?;
@@ -236,23 +241,35 @@ async fn decide(
 
 /// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.
 pub(crate) fn only_comments(Request { texts, way, once, .. }: &Request) -> bool {
-    let is_comment = |text: &str| !text.trim().is_empty() && crate::sql::without_comments(text).is_empty();
-    // Liquibase has its down migration in comments.
-    *way == Direction::Up
-        && *once == Once::No
-        && !texts.is_empty()
-        && texts.iter().all(|text| str::from_utf8(&text.bytes).is_ok_and(is_comment))
+    let is_comment = |text: &Text| {
+        let mut statements = 0;
+        // With every executable comment visible, whichever version it is for.
+        let read = text.each(*way, Dialect::new(ServerVersion::new(99, 99, 99)), |_| {
+            statements += 1;
+            Ok(())
+        });
+        !is_blank(text) && read.is_ok_and(|file| statements + file.other_way + file.skipped == 0)
+    };
+    *way == Direction::Up && *once == Once::No && !texts.is_empty() && texts.iter().all(is_comment)
 }
 
-/// A plan of nothing is a mistake of whoever asked for it: a wrong file, a pipe that broke, the other way.
-pub fn nothing_to_do(texts: &[Text], way: Direction, left_out: usize) -> Failure {
+fn is_blank(text: &Text) -> bool {
+    text.bytes.trim_ascii().is_empty()
+}
+
+/// Sees that texts without a statement to run are meant so: they hold comments, or what their framework passes over.
+///
+/// # Errors
+/// Any other plan of nothing is a mistake of whoever asked for it: a wrong file, a pipe that broke, the other way (exit 2).
+pub(crate) fn may_be_empty(texts: &[Text], way: Direction, files: &[FileSummary]) -> Result<(), Failure> {
     let names: Vec<&str> = texts.iter().map(|text| text.name.as_str()).collect();
     let names = names.join(", ");
-    match (left_out, way) {
-        (0, _) => Failure::usage(format!("There is no statement in {names}. Nothing was changed.")),
+    Err(match (files.iter().any(|file| file.other_way > 0), way) {
+        (false, Direction::Up) if !texts.iter().any(is_blank) => return Ok(()),
+        (false, _) => Failure::usage(format!("There is no statement in {names}. Nothing was changed.")),
         (_, Direction::Down) => Failure::usage(format!("{names} has no way back. Nothing was changed.")),
         _ => Failure::usage(format!("{names} has only the way back. Nothing was changed.")).hint("`--down` runs it."),
-    }
+    })
 }
 
 /// A text that cannot be planned ends the command before anything was touched.

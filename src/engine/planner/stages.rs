@@ -18,7 +18,7 @@ use crate::ddl::{Reason, ServerProfile};
 use crate::engine::runtime::pt_osc;
 use crate::engine::scratch::expand_calls::expand_calls;
 use crate::failure::Failure;
-use crate::migration::{Direction, Text};
+use crate::migration::{Direction, FileSummary, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
@@ -85,8 +85,8 @@ impl<'a> Planning<'a> {
     }
 
     /// The plan where no statement is pending.
-    pub(super) fn only_records(&self, files: PlannedFiles) -> Plan {
-        let mut plan = Plan { files, ..build(Vec::new(), &self.situation(&BTreeMap::new())) };
+    pub(super) fn only_records(&self, files: PlannedFiles, read_as: Vec<FileSummary>) -> Plan {
+        let mut plan = Plan { files, read_as, ..build(Vec::new(), &self.situation(&BTreeMap::new())) };
         plan.seal(basis::rests_on(&plan, &self.server, &BTreeMap::new()));
         plan
     }

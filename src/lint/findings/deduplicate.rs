@@ -27,6 +27,11 @@ type ProblemKey = (usize, Problem);
 
 /// Keeps one finding for each problem of a statement.
 pub(crate) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
+    let is_mistyped = |finding: &Finding| finding.about == Some(Problem::Mistyped);
+    let statement = |finding: &Finding| file.own_at(finding.span.start);
+    let mistyped: HashSet<usize> =
+        findings.iter().filter(|finding| is_mistyped(finding)).filter_map(statement).collect();
+    findings.retain(|finding| is_mistyped(finding) || statement(finding).is_none_or(|at| !mistyped.contains(&at)));
     let rank = |finding: &Finding| {
         let number = RULES.iter().position(|rule| rule.id == finding.rule);
         (finding.severity, finding.instead.is_some(), Reverse(number))

@@ -63,6 +63,8 @@ pub struct Edit {
 /// A problem that several rules detect. It is reported once per statement, by the finding that says most about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Problem {
+    /// The statement is not what was meant, so nothing else that is said of it holds.
+    Mistyped,
     /// Every write of the cluster waits while the statement works on its table.
     Stall,
     /// ALTER IGNORE deletes rows.

@@ -1,7 +1,7 @@
 //! The rewrites that are certain.
 
 use crate::lint::{Context, Edit, Finding, History, Settings, lint_text};
-use crate::migration::Migration;
+use crate::migration::{Migration, MigrationFile};
 use crate::sql::spliced;
 
 /// What became of a file.
@@ -19,21 +19,21 @@ const ROUNDS: usize = 8;
 /// Applies every rewrite that the findings offer, until none is left. `None` when nothing was to be done, or when the
 /// result would not read as the same statements on the same objects: then the file is better left alone.
 pub fn fix(path: &str, text: &str, context: &Context, settings: &Settings) -> Option<Fixed> {
-    fix_in(path, text, context, settings, &History::new(context))
+    fix_in(MigrationFile::new(path, text), context, settings, &History::new(context))
 }
 
 /// The same for a file that others run before: `history` has the tables that they leave.
 pub(crate) fn fix_in(
-    path: &str,
-    text: &str,
+    file: MigrationFile<'_>,
     context: &Context,
     settings: &Settings,
     history: &History,
 ) -> Option<Fixed> {
-    let mut fixed = Fixed { text: text.to_owned(), edits: 0 };
+    let mut fixed = Fixed { text: file.text.to_owned(), edits: 0 };
     for _ in 0..ROUNDS {
         let mut now = history.clone();
-        let findings = lint_text(path, &fixed.text, context, settings, &mut |follow| follow(&mut now));
+        let findings =
+            lint_text(MigrationFile { text: &fixed.text, ..file }, context, settings, &mut |follow| follow(&mut now));
         let edits = disjoint(&findings);
         if edits.is_empty() {
             return (fixed.edits > 0).then_some(fixed);
@@ -67,7 +67,7 @@ fn disjoint(findings: &[Finding]) -> Vec<&Edit> {
 fn reads_alike(before: &str, after: &str, context: &Context) -> bool {
     use crate::ddl::ast::{Body, Kind};
     let outline = |text: &str| -> Vec<(Kind, Vec<String>, bool)> {
-        let migration = Migration::read("", text, context.dialect());
+        let migration = Migration::read(MigrationFile::new("", text), context.dialect());
         let statements = migration.script().statements().map(|statement| {
             let ast = crate::ddl::parse(statement.text, statement.dialect);
             let objects = ast.objects.iter().map(|name| name.qualified(None)).collect();

@@ -449,6 +449,7 @@ impl Drop for FileHistory<'_> {
 mod tests {
     use super::*;
     use crate::lint::{Finding, Settings, Severity, lint_in};
+    use crate::migration::MigrationFile;
 
     /// What is said of the last file, after the others.
     fn last(files: &[&str], newest: bool) -> Vec<Finding> {
@@ -457,9 +458,14 @@ mod tests {
         let mut found = Vec::new();
         for (number, text) in files.iter().enumerate() {
             history.newest = newest && number + 1 == files.len();
-            found = lint_in(&format!("V{number}__x.sql"), text, &context, &Settings::default(), &mut |follow| {
-                follow(&mut history);
-            });
+            found = lint_in(
+                MigrationFile::new(&format!("V{number}__x.sql"), text),
+                &context,
+                &Settings::default(),
+                &mut |follow| {
+                    follow(&mut history);
+                },
+            );
         }
         found
     }
@@ -555,7 +561,9 @@ mod tests {
         let first = |text: &str| {
             let context = Context { among_others: true, ..Context::default() };
             let mut history = History::new(&context);
-            lint_in("V1__x.sql", text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+            lint_in(MigrationFile::new("V1__x.sql", text), &context, &Settings::default(), &mut |follow| {
+                follow(&mut history)
+            })
         };
         let schema = "DROP TABLE IF EXISTS gone; CREATE TABLE u (id INT PRIMARY KEY)";
         assert!(first(schema).is_empty());
@@ -592,7 +600,9 @@ mod tests {
             for (number, text) in ["ALTER TABLE t ADD COLUMN p INT NULL", between, key].into_iter().enumerate() {
                 for (way, text) in [("down", "DROP TABLE z"), ("up", text)] {
                     let path = format!("2019110000000800000{number}_a.{way}.sql");
-                    found = lint_in(&path, text, &context, &Settings::default(), &mut |follow| follow(&mut history));
+                    found = lint_in(MigrationFile::new(&path, text), &context, &Settings::default(), &mut |follow| {
+                        follow(&mut history)
+                    });
                 }
             }
             found.iter().any(|finding| finding.message.contains("has no parent"))
@@ -609,7 +619,9 @@ mod tests {
             let found =
                 ["DELETE FROM t", between, "CREATE INDEX a ON t (a)"].into_iter().enumerate().map(|(number, text)| {
                     let path = format!("2019110000000800000{number}_a.up.sql");
-                    lint_in(&path, text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+                    lint_in(MigrationFile::new(&path, text), &context, &Settings::default(), &mut |follow| {
+                        follow(&mut history)
+                    })
                 });
             found.collect::<Vec<_>>()[2].is_empty()
         };
@@ -625,7 +637,7 @@ mod tests {
         let mut history = History::new(&context);
         let found = files.iter().enumerate().map(|(number, text)| {
             let path = format!("2019110000000800000{number}_a.up.sql");
-            lint_in(&path, text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+            lint_in(MigrationFile::new(&path, text), &context, &Settings::default(), &mut |follow| follow(&mut history))
         });
         let found = found.last().unwrap();
         assert!(found.iter().any(|finding| finding.rule == "not-null-without-default"), "{found:#?}");
@@ -679,7 +691,9 @@ mod tests {
             let mut history = History::new(&context);
             let [first, _] =
                 [("V1__x.sql", "CREATE TABLE t (a INT NOT NULL)"), ("V2__x.sql", later)].map(|(path, text)| {
-                    lint_in(path, text, &context, &Settings::default(), &mut |follow| follow(&mut history))
+                    lint_in(MigrationFile::new(path, text), &context, &Settings::default(), &mut |follow| {
+                        follow(&mut history)
+                    })
                 });
             history.has_fixed(&first[0])
         };

@@ -48,6 +48,7 @@ mod type_narrowing;
 mod unbatched_dml;
 mod unfinished_statement;
 mod unique_on_existing_data;
+mod unreadable;
 mod unused_ignore;
 mod version_gated_feature;
 mod volatile_default;
@@ -115,6 +116,7 @@ pub static RULES: &[&Rule] = &[
     &reserved_word::RULE,
     &server_refuses::RULE,
     &unfinished_statement::RULE,
+    &unreadable::RULE,
     &version_gated_feature::RULE,
     &not_read::RULE,
     &ignore_without_reason::RULE,

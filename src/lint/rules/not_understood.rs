@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
-use crate::sql::{first_words, split};
+use crate::sql::first_words;
 
 pub(super) const RULE: Rule = Rule::new("not-understood", Group::Migration, Severity::Error)
     .on_the_way_down()
@@ -33,28 +33,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 fn no_statement(unit: &Unit<'_>, sink: &mut Sink) {
-    if let Some(rest) = unit.sql.strip_prefix('\u{feff}') {
-        // Comments may stand between them.
-        let begins =
-            split(rest, &unit.dialect).statements().next().map_or(String::new(), |next| first_words(next.text));
-        sink.report(unit.head(), format!("An invisible byte order mark (U+FEFF) stands before `{begins}`: the server takes it for a part of the statement."))
-            .help("Remove it. Only at the start of a file it does no harm.");
-        return;
-    }
     let begins = first_words(unit.sql);
     let draft = sink.report(unit.head(), format!("MariaDB has no statement that begins with `{begins}`."));
     if matches!(begins.as_str(), "<<<<<<<" | "=======" | ">>>>>>>") {
         draft.help("Git leaves this where a merge has a conflict. Resolve it first.");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::lint::testing::lint_finds;
-
-    #[test]
-    fn a_byte_order_mark_within_the_file_is_named() {
-        let found = lint_finds("DROP VIEW IF EXISTS v;\n\u{feff}-- old\nDROP VIEW IF EXISTS w;", "not-understood");
-        assert!(found.message.contains("byte order mark (U+FEFF) stands before `DROP VIEW IF EXISTS`"), "{found:?}");
     }
 }

@@ -7,6 +7,7 @@ use crate::ddl::model::Table;
 use crate::ddl::{
     DeterministicRewrite, Judgement, Loss, Preparation, Reason, Refusal, Rollback, Rolling, SplitPart, ZoneUse,
 };
+use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
     DataCheck, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet, ScratchResult, ShadowColumn,
@@ -159,8 +160,8 @@ pub type Replacements = BTreeMap<usize, Vec<String>>;
 pub struct Analyses {
     /// The statements, in order.
     pub statements: Vec<Analysis>,
-    /// How many belong to the other way, and are left out.
-    pub left_out: usize,
+    /// What each file was taken for.
+    pub files: Vec<FileSummary>,
 }
 
 impl Analysis {

@@ -81,6 +81,10 @@ pub(crate) struct StatementAnalyzer<'c> {
     /// Where the statement that is being read comes from.
     part_of: PartOf,
     analyses: Vec<Analysis>,
+    /// The places of those that destroy data.
+    destructive: Vec<usize>,
+    /// The migration has made a trigger. It might run for each row that is filled.
+    makes_trigger: bool,
     session: SessionState,
     profile: ServerProfile,
     /// As the servers have it, whatever the session sets.
@@ -102,6 +106,8 @@ impl<'c> StatementAnalyzer<'c> {
         Self {
             part_of: PartOf { written: 0, number: 1, of: 1 },
             analyses: Vec::new(),
+            destructive: Vec::new(),
+            makes_trigger: false,
             session: SessionState::default(),
             profile: profile.clone(),
             global: profile.clone(),
@@ -158,6 +164,8 @@ impl<'c> StatementAnalyzer<'c> {
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
         (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
         (analysis.source.tenant, analysis.inlined) = (tenant.map(ToOwned::to_owned), inlined);
+        self.makes_trigger |= analysis.effect.kind == Kind::CreateTrigger;
+        self.destructive.extend((!analysis.data.destroys.is_empty()).then_some(self.analyses.len()));
         self.analyses.push(analysis);
     }
 
@@ -229,8 +237,8 @@ impl<'c> StatementAnalyzer<'c> {
     fn analyze(&mut self, written: Written<'_>, role: StatementRole, judged: Judged) -> Analysis {
         let Written { file, position, text, dialect, tree, database } = written;
         if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
-            for (loss, _) in self.analyses.iter_mut().flat_map(|analysis| &mut analysis.data.destroys) {
-                loss.look_at(tree, text, database);
+            for at in &self.destructive {
+                self.analyses[*at].data.destroys.iter_mut().for_each(|(loss, _)| loss.look_at(tree, text, database));
             }
         }
         let own = self.own_values(written, &judged);
@@ -242,7 +250,7 @@ impl<'c> StatementAnalyzer<'c> {
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
         let session = self.session.before(text, dialect);
-        let shadow = ShadowColumn::of(tree, text, &session, &applied, &self.profile, self.makes_trigger());
+        let shadow = ShadowColumn::of(tree, text, &session, &applied, &self.profile, self.makes_trigger);
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = role == StatementRole::Change;
@@ -335,6 +343,8 @@ impl<'c> StatementAnalyzer<'c> {
 
     /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
     fn follow_rows(&mut self, analysis: &mut Analysis, routine: Option<Routine>) {
+        // It is sent as it was written, and may be megabytes.
+        analysis.judgement.execute = String::new();
         let database = analysis.source.database.clone();
         let database = database.as_deref();
         let change = routine.as_ref().map(Routine::change).or_else(|| change(&analysis.source.sql, analysis.dialect));
@@ -372,11 +382,6 @@ impl<'c> StatementAnalyzer<'c> {
             && known(self.history.today()).is_none()
             && known(self.catalog)
                 .is_some_and(|it| it.columns.iter().any(|it| it.auto_increment && is_left_out(&it.name)))
-    }
-
-    /// Whether the migration has made a trigger. It might run for each row that is filled.
-    fn makes_trigger(&self) -> bool {
-        self.analyses.iter().any(|analysis| analysis.effect.kind == Kind::CreateTrigger)
     }
 
     /// What a statement asks the rows: those of today, or, where statements before it change them, those that it will meet.

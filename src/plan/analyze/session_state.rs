@@ -16,6 +16,8 @@ use crate::sql::{Dialect, Lexer, TokenKind};
 pub(crate) struct SessionState {
     /// The constant statements so far, and whether each sets variables of the user's own only.
     constant: Vec<(String, bool)>,
+    /// For each of them, what it copies where, if it does nothing else.
+    copies: Vec<Option<Copied>>,
     /// A setting among them reads a variable.
     settings_read_variables: bool,
     /// Variables whose values depend on rows, on the clock or on earlier statements.
@@ -30,6 +32,32 @@ pub(crate) struct SessionState {
 
 fn assignments(tree: &Statement) -> &[Assignment] {
     if let Body::Set(assignments) = &tree.body { assignments } else { &[] }
+}
+
+/// The one variable that a SET assigns, and the variable or the literal that it gets.
+type Copied = (String, String);
+
+fn copied(tree: &Statement, text: &str) -> Option<Copied> {
+    let [one] = assignments(tree) else { return None };
+    let value = one.value.of(text).to_ascii_lowercase();
+    let is_plain = value.chars().all(|char| char.is_ascii_alphanumeric() || "@_',".contains(char));
+    // These set other variables too.
+    let is_alone = !matches!(one.name.as_str(), "names" | "character_set_connection");
+    let sign = if one.scope == Scope::User { "@" } else { "@@" };
+    (is_plain && is_alone).then(|| (format!("{sign}{}", one.name), value))
+}
+
+/// Whether these statements leave the same when they run twice as when they run once.
+fn is_idempotent(statements: &[Option<Copied>]) -> bool {
+    let mut values: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut run = || {
+        for (name, source) in statements.iter().flatten() {
+            let value = values.get(source.as_str()).copied().unwrap_or(source);
+            values.insert(name, value);
+        }
+        values.clone()
+    };
+    statements.iter().all(Option::is_some) && run() == run()
 }
 
 impl SessionState {
@@ -77,12 +105,30 @@ impl SessionState {
             let only_variables = assignments(tree).iter().all(|one| one.scope == Scope::User);
             self.settings_read_variables |= !only_variables && !uses.reads.is_empty();
             self.constant.push((text.to_owned(), only_variables));
+            self.copies.push(copied(tree, text));
+            self.drop_repetition();
             self.computed.retain(|name| !uses.sets.contains(name));
         } else {
             self.computed.extend(uses.sets);
         }
         assignments(tree).iter().for_each(|assignment| self.assign(assignment, text));
         SessionStep { sql: text.to_owned(), database: database.map(ToOwned::to_owned), constant }
+    }
+
+    /// A dump has the same few SETs around each table, and every later statement would carry them all. Where the last ones repeat
+    /// those before them and change nothing by that, they are dropped.
+    fn drop_repetition(&mut self) {
+        /// `mariadb-dump` has nine around a trigger.
+        const LONGEST: usize = 32;
+        let all = self.constant.len();
+        let repeats = |length: &usize| {
+            let (before, last) = self.constant[all - 2 * length..].split_at(*length);
+            before == last && is_idempotent(&self.copies[all - length..])
+        };
+        if let Some(length) = (1..=LONGEST.min(all / 2)).find(repeats) {
+            self.constant.truncate(all - length);
+            self.copies.truncate(all - length);
+        }
     }
 
     fn assign(&mut self, assignment: &Assignment, text: &str) {
@@ -113,5 +159,27 @@ impl SessionState {
         let has_variables = self.constant.iter().any(|(_, only_variables)| *only_variables);
         let all = self.settings_read_variables || has_variables && !SessionUse::of(text, dialect).names.is_empty();
         self.constant.iter().filter(|(_, only_variables)| all || !only_variables).map(|(sql, _)| sql.clone()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repetition_is_kept_only_where_it_changes_something() {
+        let dialect = Dialect::new(crate::sql::ServerVersion::new(10, 11, 19));
+        for (block, kept) in [
+            ("SET @cs = @@character_set_client; SET character_set_client = utf8mb4; SET character_set_client = @cs", 3),
+            // Four swaps leave what two leave, and not what one does.
+            ("SET @t = @a; SET @a = @b; SET @b = @t", 6),
+            ("SET @a = @a + 1", 4),
+        ] {
+            let mut session = SessionState::default();
+            for sql in [block; 4].iter().flat_map(|block| block.split("; ")) {
+                session.step(&crate::ddl::parse(sql, dialect), sql, dialect, None);
+            }
+            assert_eq!(session.before("DO @a", dialect).len(), kept, "{block}");
+        }
     }
 }

@@ -6,9 +6,14 @@ use super::named_objects::routine;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
-use crate::migration::{Direction, Run, Runs, Text, Unreadable};
+use crate::migration::{Direction, FileSummary, Framework, Run, Runs, Text, Unreadable};
 use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
 use crate::sql::{self, Position};
+
+/// Each statement of a plan takes some kilobytes, however short it is.
+const MOST_STATEMENTS: usize = 100_000;
+/// A statement's tree takes some forty times its bytes. By default no server takes a longer one (`max_allowed_packet`).
+const LONGEST_STATEMENT: usize = 16 << 20;
 
 /// Texts that are to be planned, and how they are read.
 #[derive(Clone, Copy, Debug)]
@@ -27,11 +32,38 @@ impl Analyzer<'_> {
     /// Reads the statements with the texts of `instead` in the place of some. Each is judged on `catalog`, which then follows it.
     ///
     /// # Errors
-    /// The first place that cannot be planned at all: see [`crate::migration::Migration::each`]; and text that is no SQL.
+    /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is no SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
         let mut analyzer = StatementAnalyzer::new(catalog, self.profile);
-        let left_out = self.each(instead, |input| analyzer.statement(input))?;
-        Ok(Analyses { statements: analyzer.end(), left_out })
+        let files = self.each(instead, |input| analyzer.statement(input))?;
+        Ok(Analyses { statements: analyzer.end(), files })
+    }
+
+    /// Refuses what is too large to be planned, before any time or memory is spent on it.
+    ///
+    /// # Errors
+    /// The first statement beyond a limit.
+    pub(crate) fn check_size(&self) -> Result<(), Unreadable> {
+        if self.texts.iter().map(|text| text.bytes.len()).sum::<usize>() < MOST_STATEMENTS {
+            return Ok(());
+        }
+        let (mut count, mut seen) = (0, std::collections::HashSet::new());
+        for text in self.texts.iter().filter(|text| seen.insert(text.bytes.as_ptr())) {
+            text.each(self.way, self.profile.settings.dialect, |statement| {
+                count += 1;
+                let is_long = |sql: &str| sql.len() > LONGEST_STATEMENT;
+                let why = if count > MOST_STATEMENTS {
+                    "A plan takes 100,000 statements, and this is one more. Divide the file, or put many rows into each INSERT."
+                } else if is_long(statement.text) && is_long(&sql::abridged(statement.text, statement.dialect)) {
+                    "This statement has more than 16 MB besides its lists of values. Divide it."
+                } else {
+                    return Ok(());
+                };
+                let Position { line, column } = statement.position;
+                Err(Unreadable { file: text.name.clone(), line, column, why: why.to_owned() })
+            })?;
+        }
+        Ok(())
     }
 
     /// What the texts name. They are parsed for that, and not judged.
@@ -44,14 +76,14 @@ impl Analyzer<'_> {
         Ok(named)
     }
 
-    /// Hands on each statement that is to run. Returns how many belong to the other way.
-    fn each(&self, instead: &Replacements, mut take: impl FnMut(Input<'_>)) -> Result<usize, Unreadable> {
+    /// Hands on each statement that is to run. Returns what the files were taken for.
+    fn each(&self, instead: &Replacements, mut take: impl FnMut(Input<'_>)) -> Result<Vec<FileSummary>, Unreadable> {
         let mut written = 0;
         let mut database = self.database.map(ToOwned::to_owned);
-        let mut left_out = 0;
+        let mut files: Vec<FileSummary> = Vec::new();
         for text in self.texts {
             database = text.databases.first().cloned().or(database);
-            left_out += text.each(self.way, self.profile.settings.dialect, |statement| {
+            let file = text.each(self.way, self.profile.settings.dialect, |statement| {
                 let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
                 if kind == Kind::Unknown {
                     return Err(no_sql(&text.name, statement));
@@ -74,9 +106,10 @@ impl Analyzer<'_> {
                 let turns = runs.iter().flat_map(|run| turns(text, kind).map(move |tenant| (run, tenant)));
                 for ((run, known), tenant) in turns {
                     written += 1;
-                    let whole = [run.sql.as_deref().unwrap_or(statement.text).to_owned()];
-                    let parts = instead.get(&written).map_or(&whole[..], Vec::as_slice);
-                    for (at, part) in parts.iter().enumerate() {
+                    let whole = || vec![run.sql.as_deref().unwrap_or(statement.text)];
+                    let parts =
+                        instead.get(&written).map_or_else(whole, |parts| parts.iter().map(String::as_str).collect());
+                    for (at, part) in parts.iter().copied().enumerate() {
                         let steps = run.steps.iter().filter(|_| at == 0);
                         let database = tenant.filter(|_| text.databases.len() > 1).or(run.database.as_deref());
                         let database = database.map(|name| statement.dialect.fold(name));
@@ -90,7 +123,7 @@ impl Analyzer<'_> {
                             database,
                             known: known.clone().filter(|_| at == 0),
                             part_of: PartOf { written, number: at + 1, of: parts.len() },
-                            written: Some(statement.text).filter(|written| written != part),
+                            written: Some(statement.text).filter(|written| *written != part),
                             steps: steps.map(|(database, sql)| (database.as_deref(), sql.as_str())).collect(),
                             routine: (!run.procedures.is_empty())
                                 .then(|| routine(part, statement.dialect, database, &run.procedures))
@@ -100,8 +133,12 @@ impl Analyzer<'_> {
                 }
                 Ok(())
             })?;
+            // Tenants repeat a file, and of a typed statement there is nothing to say.
+            if (text.id.is_some() || file.framework != Framework::Plain) && files.last() != Some(&file) {
+                files.push(file);
+            }
         }
-        Ok(left_out)
+        Ok(files)
     }
 }
 

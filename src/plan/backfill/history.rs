@@ -8,7 +8,7 @@ use super::catch_up::{Backfill, CatchUp, ColumnName, RowChange, changed, filled,
 use super::transactions::tables;
 use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
-use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
+use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table, same_name};
 use crate::dml::{Change, UpdateShape, Verb};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
@@ -102,7 +102,7 @@ impl RowHistory {
         let reads = match (change, &shape) {
             (Some(change), _) if change.lists => Uses::default(),
             (_, Some(shape)) => uses(&shape.reads, &reading),
-            _ => uses(&analysis.source.sql, &reading),
+            _ => uses(&crate::sql::abridged(&analysis.source.sql, analysis.dialect), &reading),
         };
         let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
         let own = changed.first().and_then(table);
@@ -249,9 +249,10 @@ impl RowHistory {
                 let (Some(before), Some(after)) = (&applied.before, &applied.after) else {
                     return renamed.into_iter().flatten().collect();
                 };
-                let leads_elsewhere =
-                    |column: &&Column| after.column(&column.name).is_none_or(|now| now.id != column.id);
-                let columns = before.columns.iter().filter(leads_elsewhere).map(|column| {
+                let leads_elsewhere = |column: &&Column| {
+                    after.column_by_id(column.id).is_none_or(|now| !same_name(&now.name, &column.name))
+                };
+                let columns = before.columns.apart_from(&after.columns).filter(leads_elsewhere).map(|column| {
                     let is_replaced = after.column(&column.name).is_some();
                     let for_good = is_replaced || after.column_by_id(column.id).is_none();
                     Removed { table: lower(&table), column: Some(column.clone()), for_good, is_replaced }
@@ -294,7 +295,7 @@ impl Altered {
         let mut altered = Self::default();
         let (Some(before), Some(after)) = (&applied.before, &applied.after) else { return altered };
         let Some(database) = before.database.as_deref().or(home) else { return altered };
-        for old in &before.columns {
+        for old in before.columns.apart_from(&after.columns) {
             let Some(new) = after.column_by_id(old.id) else { continue };
             let place = (lower(&TableName::new(database, &before.name)), old.name.to_lowercase());
             if old.nullable && !new.nullable {

@@ -20,6 +20,7 @@ fn rolling_plan() -> Plan {
         server_version: "10.11.19".to_owned(),
         statements: vec![serde_json::from_value(statement).unwrap()],
         files: Default::default(),
+        read_as: Vec::new(),
         left_out: 0,
         passes: Vec::new(),
         nodes: Vec::new(),

@@ -125,7 +125,11 @@ mod tests {
     fn turns(sql: &str) -> Vec<String> {
         let text = Text { databases: vec!["a".to_owned(), "b".to_owned()], ..Text::new("m.sql", sql) };
         let word = |text: Text| {
-            if text.databases.is_empty() { String::from_utf8(text.bytes).unwrap() } else { text.databases.concat() }
+            if text.databases.is_empty() {
+                String::from_utf8(text.bytes.to_vec()).unwrap()
+            } else {
+                text.databases.concat()
+            }
         };
         in_turns(vec![text], Direction::Up, Dialect::new(ServerVersion::new(10, 11, 19)))
             .into_iter()

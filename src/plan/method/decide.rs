@@ -150,7 +150,8 @@ fn toi_verdict(question: &Question) -> Suitability {
     let Some(stall) = question.toi.stall_seconds else {
         let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
                     time.";
-        return Suitability::no(Reason::new("stall-unknown", text)).under(vec![write_stall("an unknown time")]);
+        return Suitability::no(Reason::new(crate::reason_code::STALL_UNKNOWN, text))
+            .under(vec![write_stall("an unknown time")]);
     };
     let worst = stall * question.uncertainty;
     // Many partitions, and files that are removed, make long what changes definitions only. What is as short as a TOI

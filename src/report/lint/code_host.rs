@@ -99,11 +99,11 @@ fn property(text: &str) -> String {
 }
 
 /// Escapes the text of a Markdown table's cell.
-pub(super) fn cell(text: &str) -> String {
+pub(crate) fn cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in printable(text).chars() {
         match character {
-            '|' | '\\' | '`' | '*' | '_' | '<' | '[' | ']' | '@' | '#' => {
+            '|' | '\\' | '`' | '*' | '_' | '<' | '&' | '~' | '[' | ']' | '@' | '#' => {
                 escaped.push('\\');
                 escaped.push(character);
             }
@@ -112,4 +112,11 @@ pub(super) fn cell(text: &str) -> String {
         }
     }
     escaped
+}
+
+/// A block of code in Markdown. Its fence is longer than any in the text.
+pub(crate) fn fenced(language: &str, text: &str) -> String {
+    let ticks = text.split(|char| char != '`').map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(ticks.max(2) + 1);
+    format!("{fence}{language}\n{text}\n{fence}\n")
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::code_host::cell;
+use super::code_host::{cell, fenced};
 use super::{Placed, placed_worst_first, tally};
 use crate::lint::LintedFile;
 
@@ -48,10 +48,7 @@ fn finding(at: &Placed<'_>) -> String {
     }
     out.push('\n');
     if let Some(instead) = finding.instead.as_ref().filter(|text| text.lines().count() <= LONGEST) {
-        // A fence must be longer than any in the text.
-        let ticks = instead.split(|char| char != '`').map(str::len).max().unwrap_or_default();
-        let fence = "`".repeat(ticks.max(2) + 1);
-        let _ = writeln!(out, "{fence}sql\n{instead}\n{fence}");
+        out.push_str(&fenced("sql", instead));
     }
     out
 }

@@ -15,7 +15,7 @@ use super::style::count;
 use crate::lint::{Finding, LintedFile, Severity, fingerprints};
 use crate::sql::{LineIndex, Position};
 
-pub(crate) use code_host::github_summary;
+pub(crate) use code_host::{cell, fenced, github_summary};
 pub use code_host::{github, gitlab};
 pub use human::human;
 pub use json::json;

@@ -27,7 +27,8 @@ pub fn sarif(files: &[LintedFile]) -> String {
                         },
                     },
                 }],
-                "partialFingerprints": { "ruleAndText/v1": at.fingerprint },
+                // GitHub tells alerts apart by the second key alone.
+                "partialFingerprints": { "ruleAndText/v1": at.fingerprint, "primaryLocationLineHash": at.fingerprint },
             });
             if let Some(index) = RULES.iter().position(|rule| rule.id == finding.rule) {
                 result["ruleIndex"] = json!(index);

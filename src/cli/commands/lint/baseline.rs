@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::cli::terminal::output;
+use crate::config::read_file;
 use crate::failure::Failure;
 use crate::lint::{LintedFile, fingerprints};
 use crate::report::lint as report;
@@ -27,12 +28,12 @@ struct Known {
 
 /// Drops the findings that the file knows. Whether there is such a file.
 pub(super) fn apply(path: &Path, linted: &mut [LintedFile]) -> Result<bool, Failure> {
-    let text = match std::fs::read_to_string(path) {
+    let text = match read_file(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(false),
         Err(error) => return Err(Failure::usage(format!("The baseline {} cannot be read: {error}.", path.display()))),
     };
-    let baseline: Baseline = serde_json::from_str(&text)
+    let baseline: Baseline = serde_json::from_slice(&text)
         .map_err(|error| Failure::usage(format!("{} is no output of --format json: {error}.", path.display())))?;
     if baseline.v != 1 {
         return Err(Failure::usage(format!("{} has version {}, which is not known.", path.display(), baseline.v)));

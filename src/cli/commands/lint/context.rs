@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use super::Args;
+use crate::cli::beside;
+use crate::cli::terminal::output;
 use crate::config::read_file;
 use crate::engine::usage::read_queries;
 use crate::failure::Failure;
@@ -23,11 +25,14 @@ pub(super) fn read_context(args: &Args, config: &LintConfig) -> Result<Context, 
         context.version = Some(version.parse().map_err(|error| Failure::usage(format!("{error}.")))?);
     }
     if let Some(path) = &args.schema {
-        context.read_schema(&read(path)?);
+        context.read_schema(&beside::dump(path, context.dialect())?);
     }
     let dialect = context.dialect();
     for file in &args.queries {
-        read_queries(file, &mut |_, _| (), &mut |seen, source| context.queries.add(seen, source, dialect))?;
+        let read = read_queries(file, &mut |_, _| (), &mut |seen, source| context.queries.add(seen, source, dialect))?;
+        if let Err(blind) = read {
+            output::note(&format!("Not looked at: {}: {} {}", blind.source, blind.why, blind.next));
+        }
     }
     Ok(context)
 }

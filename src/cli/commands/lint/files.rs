@@ -7,8 +7,9 @@ use std::path::{Component, Path, PathBuf};
 use ignore::WalkBuilder;
 
 use super::Args;
-use crate::config::{read_all, read_file};
+use crate::config::read_saved;
 use crate::failure::Failure;
+use crate::lint::LintedFile;
 use crate::migration;
 use crate::sql::Source;
 
@@ -55,15 +56,17 @@ impl Input {
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     }
 
-    /// The text, and whether it is the file's own bytes, so that it can be written back.
-    pub(super) fn read(&self) -> Result<(String, bool), Failure> {
-        let bytes = match &self.path {
-            Some(path) => read_file(path),
-            None => read_all(std::io::stdin().lock()),
-        };
-        let bytes = bytes.map_err(|error| Failure::usage(format!("{} cannot be read: {error}.", self.name)))?;
-        let source = Source::new(&bytes);
-        Ok((source.text().to_owned(), source.is_exact()))
+    /// The text; where bytes stood in it that are no characters; and whether it is the file's own bytes, so that it can be written back.
+    pub(super) fn read(&self) -> Result<(String, Vec<usize>, bool), Failure> {
+        let (bytes, is_exact) = read_saved(self.path.as_deref())
+            .map_err(|error| Failure::usage(format!("{} cannot be read: {error}.", self.name)))?;
+        Ok(match String::from_utf8(bytes) {
+            Ok(text) => (text, Vec::new(), is_exact),
+            Err(error) => {
+                let source = Source::new(error.as_bytes());
+                (source.text().to_owned(), source.invalid().to_vec(), false)
+            }
+        })
     }
 
     /// Puts a new text in the file's place at once, so that a power cut leaves the old or the new one. The text of
@@ -150,6 +153,21 @@ pub(super) fn inputs(args: &Args, base: &Path) -> Result<Vec<Input>, Failure> {
     Ok(inputs)
 }
 
+/// Code hosts find a file by its path from the top of the repository, wherever the command ran.
+pub(super) fn name_from_repository(linted: &mut [LintedFile]) {
+    let Ok(here) = std::env::current_dir() else { return };
+    for file in linted.iter_mut().filter(|file| !file.findings.is_empty() && file.path != "-") {
+        let typed = without_dots(&here.join(&file.path));
+        let folder = typed.parent().and_then(|folder| folder.canonicalize().ok());
+        let real = folder.zip(typed.file_name()).map_or(typed.clone(), |(folder, name)| folder.join(name));
+        let of_its_own = real.ancestors().find(|above| above.join(".git").exists());
+        let from_top = |path: &Path| path.strip_prefix(work_tree(&here)).ok().map(slashed);
+        let path =
+            from_top(&typed).or_else(|| from_top(&real)).or_else(|| real.strip_prefix(of_its_own?).ok().map(slashed));
+        file.path = path.unwrap_or_else(|| std::mem::take(&mut file.path));
+    }
+}
+
 /// What may run before a file that was named: what stands beside it and counts versions, as it does.
 fn before(path: &Path, base: &Path) -> Result<Vec<Input>, Failure> {
     let name = slashed(path);
@@ -233,7 +251,8 @@ fn search(folder: &Path, base: &Path, depth: Option<usize>) -> Result<Vec<Input>
             continue;
         }
         let path = entry.path();
-        if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql")) {
+        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
+        if name.ends_with(".sql") || name.ends_with(".sql.gz") {
             if entry.file_type().is_some_and(|kind| !kind.is_file()) {
                 within(path, folder)?;
             }

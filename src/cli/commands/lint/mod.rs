@@ -16,7 +16,7 @@ use crate::cli::terminal::output;
 use crate::config::Offline;
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{LintConfig, LintedFile, Settings, Severity, drop_needless, fold_causes, fold_repeated, name_others};
-use crate::migration;
+use crate::migration::{self, Framework};
 use crate::report::lint as report;
 use files::Input;
 use play::{LintOptions, LintRun, TESTS, play};
@@ -55,6 +55,9 @@ pub(crate) struct Args {
     /// The version of the servers: 11.8, 10.11.19, or what SELECT VERSION() prints.
     #[arg(long, value_name = "VERSION")]
     server_version: Option<String>,
+    /// Whose migrations these are, such as flyway, liquibase, dbmate, goose or plain. [default: what each file shows]
+    #[arg(long, value_name = "NAME")]
+    framework: Option<Framework>,
     /// Report only on files that git says were added or changed since REV, and on those that it does not know yet.
     #[arg(long, value_name = "REV")]
     since: Option<String>,
@@ -82,7 +85,7 @@ enum Format {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let config = Offline::load(global.config.as_deref())?.lint;
+    let Offline { lint: config, framework: framework_of_files, .. } = Offline::load(global.config.as_deref())?;
     let settings = Settings::new(&config).map_err(|why| Failure::usage(format!("{why}.")))?;
     let fail_on = fail_on(args.fail_on.as_deref(), &config);
     let mut context = context::read_context(&args, &config)?;
@@ -107,8 +110,14 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let is_sql = |input: &&Input| migration::program(&input.key).is_none();
     context.among_others = inputs.iter().filter(is_sql).count() > 1;
     context.beside_sql = inputs.iter().filter(is_sql).any(|input| input.checked);
-    let options =
-        LintOptions { context: &context, settings: &settings, fixing: args.fix, changed: args.since.is_some() };
+    let options = LintOptions {
+        context: &context,
+        settings: &settings,
+        fixing: args.fix,
+        changed: args.since.is_some(),
+        framework: args.framework,
+        framework_of_files,
+    };
     let LintRun { mut linted, left_out, fixed, kept } = play(inputs, options)?;
     if linted.is_empty() && left_out.is_empty() && args.since.is_none() {
         let places: Vec<String> = args.paths.iter().map(|path| path.display().to_string()).collect();
@@ -142,6 +151,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         fold_causes(&mut linted);
     }
     name_others(&mut linted);
+    if matches!(args.format, Format::Github | Format::Gitlab | Format::Sarif) {
+        files::name_from_repository(&mut linted);
+    }
     print(args.format, fail_on, &linted)?;
     if !left_out.is_empty() {
         let files: Vec<String> = left_out.iter().map(|(system, files)| format!("{files} for {system}")).collect();

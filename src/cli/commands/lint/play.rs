@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex, PoisonError};
 
 use super::files::Input;
+use crate::cli::beside;
 use crate::failure::Failure;
 use crate::lint::{Context, History, LintedFile, Settings, fix_in, lint_in, pass};
-use crate::migration::{self, Shown, Signs, Step};
+use crate::migration::{self, Framework, MigrationFile, Reading, Shown, Signs, Step};
 
 /// What files are for that only tests run.
 pub(super) const TESTS: &str = "tests";
@@ -45,15 +46,20 @@ enum Fix {
 struct File {
     input: Input,
     text: String,
+    /// Where bytes stood in it that are no characters.
+    invalid: Vec<usize>,
+    reading: Reading,
     /// The text is the file's own bytes.
     exact: bool,
     signs: Signs,
 }
 
 impl File {
-    fn read(input: Input) -> Result<Self, Failure> {
-        let (text, exact) = input.read()?;
-        Ok(Self { signs: Signs::of(&text), input, text, exact })
+    fn read(input: Input, options: LintOptions<'_>) -> Result<Self, Failure> {
+        let (text, invalid, exact) = input.read()?;
+        let mut reading = input.path.as_deref().map(beside::reading).transpose()?.unwrap_or_default();
+        reading.framework = options.framework.or(options.framework_of_files.filter(|_| input.key != "-"));
+        Ok(Self { signs: Signs::of(&text), input, text, invalid, reading, exact })
     }
 }
 
@@ -74,6 +80,10 @@ pub(super) struct LintOptions<'m> {
     pub(super) fixing: bool,
     /// The checked files have not run yet.
     pub(super) changed: bool,
+    /// `--framework`.
+    pub(super) framework: Option<Framework>,
+    /// That of the configuration, which says nothing of standard input.
+    pub(super) framework_of_files: Option<Framework>,
 }
 
 /// Looks at the files to check, each on the tables that the ones before it leave.
@@ -81,7 +91,7 @@ pub(super) fn play(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<L
     let mut played = LintRun::default();
     leave_out(&mut inputs, options.settings, &mut played.left_out);
     let (histories, inputs) = until_checked(inputs);
-    let files = in_parallel(inputs, File::read)?.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let files = in_parallel(inputs, |input| File::read(input, options))?.into_iter().collect::<Result<Vec<_>, _>>()?;
     let shown: Vec<Shown<'_>> = files.iter().map(|file| Shown { path: &file.input.key, signs: file.signs }).collect();
     let systems = migration::systems(&shown, &histories);
     let mut files: Vec<Option<File>> = files.into_iter().map(Some).collect();
@@ -196,10 +206,11 @@ fn in_parallel<J: Send, R: Send>(jobs: Vec<J>, work: impl Fn(J) -> R + Sync) -> 
 
 fn one(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileOutcome, Failure> {
     let LintOptions { context, settings, fixing, .. } = options;
-    let File { input, mut text, exact, .. } = job.file;
+    let File { input, mut text, invalid, reading, exact, .. } = job.file;
+    let file = MigrationFile { path: &input.key, text: "", invalid: &invalid, reading: &reading };
     let mut turn = Turn { relay: &relays[job.relay], place: job.place, over: false };
     if !input.checked {
-        pass(&input.key, &text, context, &mut |follow| turn.take(|history| follow(history)));
+        pass(MigrationFile { text: &text, ..file }, context, &mut |follow| turn.take(|history| follow(history)));
         return Ok(FileOutcome::Past);
     }
     let mut findings = Vec::new();
@@ -208,7 +219,7 @@ fn one(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileO
         let mut written = Ok(());
         turn.take(|history| {
             history.newest = job.newest;
-            if let Some(fixed) = fix_in(&input.key, &text, context, settings, history) {
+            if let Some(fixed) = fix_in(MigrationFile { text: &text, ..file }, context, settings, history) {
                 if input.may_have_run {
                     fix = Fix::Kept;
                 } else {
@@ -216,11 +227,11 @@ fn one(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileO
                     (text, fix) = (fixed.text, Fix::Written);
                 }
             }
-            findings = lint_in(&input.key, &text, context, settings, &mut |follow| follow(history));
+            findings = lint_in(MigrationFile { text: &text, ..file }, context, settings, &mut |follow| follow(history));
         });
         written?;
     } else {
-        findings = lint_in(&input.key, &text, context, settings, &mut |follow| {
+        findings = lint_in(MigrationFile { text: &text, ..file }, context, settings, &mut |follow| {
             turn.take(|history| {
                 history.newest = job.newest;
                 follow(history);

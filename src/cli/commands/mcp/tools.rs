@@ -52,6 +52,11 @@ const SQL: Argument = Argument {
 };
 const DATABASE: Argument =
     optional("database", "The default database for names that stand without one.", Into::Option("database"));
+const FRAMEWORK: Argument = optional(
+    "framework",
+    "Whose migration it is, where its marks do not show that: flyway, liquibase, dbmate, goose, plain.",
+    Into::Option("framework"),
+);
 const SERVER_VERSION: &str = "The version of the servers, such as 10.11.19.";
 
 /// All tools.
@@ -63,6 +68,7 @@ pub(super) const TOOLS: &[Tool] = &[
         omits: &[],
         arguments: &[
             SQL,
+            FRAMEWORK,
             optional("server_version", SERVER_VERSION, Into::Option("server-version")),
             optional(
                 "filename",
@@ -80,6 +86,7 @@ pub(super) const TOOLS: &[Tool] = &[
         omits: &[],
         arguments: &[
             SQL,
+            FRAMEWORK,
             DATABASE,
             optional(
                 "server_version",

@@ -1,0 +1,167 @@
+//! What a framework's marks make of a file: its sections, and the text that is left to be read as SQL.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::migration::{Cause, Direction, Obstacle};
+use crate::sql::{self, Content, Dialect};
+
+/// A part of the file, from one mark to the next.
+#[derive(Clone, Debug)]
+pub(crate) struct Section {
+    pub(crate) start: usize,
+    pub(crate) direction: Direction,
+    /// The framework may run it more than once.
+    pub(crate) repeats: bool,
+    /// Why it is not clear whether its statements are to run.
+    pub(crate) doubt: Option<Obstacle>,
+}
+
+/// How a comment line divides the file.
+#[derive(Clone, Debug)]
+pub(crate) enum Turn {
+    /// A mark of the file's framework begins a section.
+    Own(Section),
+    /// A mark of another framework says that this way begins.
+    Foreign(Direction),
+    /// Ordinary words say so. They count only between statements.
+    Words(Direction),
+    /// Ordinary words may say that the way back begins.
+    MayBeDown,
+}
+
+/// A line at which a statement ends, and the delimiter from there on.
+pub(crate) type Cut = (Range<usize>, String);
+
+/// What the marks of a file say. Every list is in the order of the text.
+#[derive(Debug, Default)]
+pub(crate) struct Layout {
+    /// The first one stands for the beginning of the file.
+    pub(crate) turns: Vec<(Range<usize>, Turn)>,
+    pub(crate) cuts: Vec<Cut>,
+    /// What the framework does not send.
+    pub(crate) ignored: Vec<Range<usize>>,
+    /// What keeps the whole file from running.
+    pub(crate) faults: Vec<Obstacle>,
+    /// Where goose replaces variables.
+    pub(crate) variables: Vec<Range<usize>>,
+    /// The values that the file itself gives to placeholders, by their names in lower case; `None` where that is not certain.
+    pub(crate) properties: BTreeMap<String, Option<String>>,
+    /// Liquibase's way back, which stands in comments.
+    pub(crate) rollback: Rollback,
+}
+
+/// The SQL that undoes changesets.
+#[derive(Debug, Default)]
+pub(crate) struct Rollback {
+    pub(crate) texts: Vec<Range<usize>>,
+    pub(crate) cuts: Vec<Cut>,
+    /// Changesets that cannot be undone from this file.
+    pub(crate) missing: Vec<Obstacle>,
+}
+
+const MAY_BE_DOWN: &str = "This comment may begin the way back, and statements stand after it. If they undo the change, write \
+                           `-- migrate:down` in its place. If they belong to the change, add `--framework plain`.";
+const MISSPELT: &str = "This comment may be meant to begin the way back, but it is not the mark of the file's framework. Write \
+                        that mark, or another comment.";
+const TWO_FRAMEWORKS: &str = "This mark is not of the framework that the file's name or first mark shows, and the two disagree on \
+                              what runs. Name the framework: `--framework NAME`.";
+
+impl Layout {
+    pub(crate) fn begin(&mut self, line: Range<usize>, direction: Direction, repeats: bool, doubt: Option<Obstacle>) {
+        self.turns.push((line.clone(), Turn::Own(Section { start: line.start, direction, repeats, doubt })));
+    }
+
+    /// The sections of `code`, and whether ordinary words have begun a way back.
+    pub(crate) fn sections(&self, code: &str, dialect: Dialect) -> (Vec<Section>, bool) {
+        let is_marked = self.turns.iter().filter(|(_, turn)| matches!(turn, Turn::Own(_))).count() > 1;
+        let mut pieces = None;
+        let mut is_between = |at: usize| {
+            let pieces = pieces.get_or_insert_with(|| sql::split(code, &dialect).pieces().peekable());
+            while pieces.next_if(|piece| piece.span.end <= at).is_some() {}
+            pieces.peek().is_some_and(|piece| matches!(piece.content, Content::Trivia(_)))
+        };
+        let (mut sections, mut by_words) = (Vec::<Section>::new(), false);
+        for (line, turn) in &self.turns {
+            let (direction, repeats) =
+                sections.last().map_or((Direction::Up, false), |now| (now.direction, now.repeats));
+            let next = |direction, doubt| Section { start: line.start, direction, repeats, doubt };
+            let doubt = |cause, why: &str| next(direction, Some(Obstacle::new(line.clone(), cause, why)));
+            sections.push(match turn {
+                Turn::Own(section) => section.clone(),
+                Turn::Foreign(other) if *other != direction => {
+                    Section { direction: *other, ..doubt(Cause::Text, TWO_FRAMEWORKS) }
+                }
+                Turn::Words(other) if is_between(line.start) => {
+                    by_words |= *other == Direction::Down;
+                    next(*other, None)
+                }
+                Turn::MayBeDown if direction == Direction::Up && is_between(line.start) => {
+                    doubt(Cause::Guess, if is_marked { MISSPELT } else { MAY_BE_DOWN })
+                }
+                _ => continue,
+            });
+        }
+        (sections, by_words)
+    }
+}
+
+impl Rollback {
+    /// The text with nothing but the way back in it. Lines and columns stay.
+    pub(crate) fn code(&self, text: &str) -> String {
+        let mut bytes = text.as_bytes().to_vec();
+        blank_out(&mut bytes);
+        for range in &self.texts {
+            bytes[range.clone()].copy_from_slice(&text.as_bytes()[range.clone()]);
+        }
+        cut(&mut bytes, &self.cuts);
+        String::from_utf8(bytes).unwrap_or_default()
+    }
+}
+
+/// What ends a part in Drizzle's files. It stands after a delimiter, on the same line.
+const BREAKPOINT: &str = "--> statement-breakpoint";
+
+/// The text with what only a framework understands blanked out, so that the rest reads as SQL. A delimiter stands in the
+/// place of lines at which a framework begins something new.
+pub(crate) fn code<'a>(text: &'a str, cuts: &[Cut], blank: &[Range<usize>]) -> Cow<'a, str> {
+    let breakpoints: Vec<usize> = memchr::memmem::find_iter(text.as_bytes(), BREAKPOINT).collect();
+    if cuts.is_empty() && blank.is_empty() && breakpoints.is_empty() {
+        return Cow::Borrowed(text);
+    }
+    let mut bytes = text.as_bytes().to_vec();
+    for range in blank {
+        blank_out(&mut bytes[range.clone()]);
+    }
+    for start in breakpoints {
+        bytes[start..start + BREAKPOINT.len()].fill(b' ');
+        bytes[start] = b';';
+    }
+    cut(&mut bytes, cuts);
+    // Whole characters were replaced, so this is still UTF-8.
+    String::from_utf8(bytes).map_or(Cow::Borrowed(text), Cow::Owned)
+}
+
+fn cut(bytes: &mut [u8], cuts: &[Cut]) {
+    let mut in_force = ";";
+    for (line, delimiter) in cuts {
+        let place = &mut bytes[line.clone()];
+        place.fill(b' ');
+        let change = format!("{in_force} DELIMITER {delimiter}");
+        // The words that ask for a delimiter are longer than DELIMITER and it.
+        let changes = delimiter != in_force && change.len() <= place.len();
+        let written = if changes { &change } else { in_force };
+        if let Some(place) = place.get_mut(..written.len()) {
+            place.copy_from_slice(written.as_bytes());
+        }
+        if changes {
+            in_force = delimiter;
+        }
+    }
+}
+
+/// Turns all bytes into spaces, but for the ends of lines.
+fn blank_out(bytes: &mut [u8]) {
+    bytes.iter_mut().filter(|byte| !matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+}

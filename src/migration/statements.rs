@@ -1,0 +1,235 @@
+//! The statements of one way of a file, and what keeps them from running. `plan` refuses what `lint` reports here.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Direction, Evidence, Framework, Migration, MigrationFile, Unreadable};
+use crate::sql::{self, ClientCommand, Content, Dialect, LineIndex, Piece, spliced};
+
+/// What keeps a file from being planned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// Where it stands, in bytes of the file.
+    pub span: Range<usize>,
+    /// Of which kind it is.
+    pub cause: Cause,
+    /// Why, in sentences, with what to do.
+    pub why: String,
+}
+
+/// The kinds of obstacles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// A statement is mistyped, so that what it seems to do is not what was meant.
+    Mistyped,
+    /// The file has something that is no SQL, and no mark that is known.
+    Text,
+    /// A comment may or may not begin the way back.
+    Guess,
+    /// The file is in order, and only its framework knows what runs.
+    Condition,
+}
+
+impl Obstacle {
+    pub(super) fn new(span: Range<usize>, cause: Cause, why: impl Into<String>) -> Self {
+        Self { span, cause, why: why.into() }
+    }
+}
+
+/// What a file was taken for, and what of it does not run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileSummary {
+    /// Its name.
+    pub file: String,
+    /// Whose file it is.
+    pub framework: Framework,
+    /// What shows that.
+    pub evidence: Evidence,
+    /// How many statements belong to the other way.
+    pub other_way: usize,
+    /// How many the framework passes over: they are switched off, or for another database system.
+    pub skipped: usize,
+}
+
+const NOT_TEXT: &str =
+    "This byte is not UTF-8. Convert the file first, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW.";
+const TEMPLATE: &str =
+    "This is a template, which chooses its SQL by tags. Let its program write the SQL first, and run that.";
+const UNFINISHED: &str =
+    "This statement does not end: a quote, a comment or a BEGIN .. END is still open at the end of the file.";
+const OPEN_COMMENT: &str =
+    "This comment does not end, so the rest of the file would be passed over. Close it with `*/`.";
+
+impl MigrationFile<'_> {
+    /// Gives the statements of one way as the framework sends them, in the order in which they run.
+    ///
+    /// # Errors
+    /// The first place of that way that is not clear: an [`Obstacle`], a statement that does not end, a placeholder without a value.
+    pub fn each(
+        self,
+        wanted: Direction,
+        dialect: Dialect,
+        visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+    ) -> Result<FileSummary, Unreadable> {
+        let written = Migration::read(self, dialect);
+        if let Some(obstacle) = written.template_tag().or_else(|| written.missing_value(wanted)) {
+            return Err(written.unreadable(obstacle));
+        }
+        let edits = &written.placeholders.edits;
+        if edits.is_empty() {
+            return written.each(wanted, visit);
+        }
+        // A value may hold any SQL, so the text is read anew.
+        let text = spliced(self.text, edits.iter().map(|(span, value)| (span.clone(), value)));
+        let (mut edits, mut added, mut removed) = (edits.iter().peekable(), 0, 0);
+        let moved = |at: &usize| {
+            while let Some((span, value)) = edits.next_if(|(span, _)| span.end <= *at) {
+                (added, removed) = (added + value.len(), removed + span.len());
+            }
+            at + added - removed
+        };
+        let invalid: Vec<usize> = self.invalid.iter().map(moved).collect();
+        drop(written);
+        Migration::read_with(MigrationFile { text: &text, invalid: &invalid, ..self }, dialect, false)
+            .each(wanted, visit)
+    }
+}
+
+impl Migration<'_> {
+    /// What keeps either way from being planned, whatever values its placeholders get.
+    pub fn obstacles(&self) -> Vec<Obstacle> {
+        let mut all = self.layout.faults.clone();
+        all.extend(self.template_tag().filter(|_| self.unread().is_empty()));
+        let mut doubted = None;
+        for piece in self.script().pieces() {
+            let section = self.section(piece.span.start);
+            if matches!(piece.content, Content::Statement(_)) && doubted.replace(section.start) != Some(section.start) {
+                all.extend(self.doubt(&piece));
+            }
+            if section.direction != Direction::Elsewhere {
+                all.extend(self.flaw(&piece, &self.code));
+            }
+        }
+        all
+    }
+
+    fn each(
+        &self,
+        wanted: Direction,
+        mut visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+    ) -> Result<FileSummary, Unreadable> {
+        if let Some(fault) = self.layout.faults.first() {
+            return Err(self.unreadable(fault.clone()));
+        }
+        let (framework, evidence) = self.framework;
+        let mut summary = FileSummary { file: self.path.to_owned(), framework, evidence, other_way: 0, skipped: 0 };
+        let undoes = wanted == Direction::Down && !self.layout.rollback.texts.is_empty();
+        for piece in self.script().pieces() {
+            let direction = self.direction(piece.span.start);
+            // Where the way of a statement is in doubt, neither way is known. A condition concerns its own way.
+            let concerns = |doubt: &Obstacle| doubt.cause != Cause::Condition || direction == wanted || undoes;
+            if let Some(doubt) = self.doubt(&piece).filter(concerns) {
+                return Err(self.unreadable(doubt));
+            }
+            match (&piece.content, direction) {
+                _ if direction == wanted => self.run(&piece, &self.code, &mut visit)?,
+                (Content::Statement(_), Direction::Elsewhere) => summary.skipped += 1,
+                (Content::Statement(_), _) => summary.other_way += 1,
+                _ => {}
+            }
+        }
+        if undoes {
+            self.each_rollback(&mut visit)?;
+        }
+        Ok(summary)
+    }
+
+    /// The way back of Liquibase stands in comments, after each changeset; the last changeset is undone first.
+    fn each_rollback(
+        &self,
+        visit: &mut impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+    ) -> Result<(), Unreadable> {
+        if let Some(missing) = self.layout.rollback.missing.first() {
+            return Err(self.unreadable(missing.clone()));
+        }
+        let code = self.layout.rollback.code(self.text);
+        let mut pieces: Vec<Piece<'_>> = sql::split(&code, &self.dialect).pieces().collect();
+        pieces.sort_by_key(|piece| std::cmp::Reverse(self.section(piece.span.start).start));
+        pieces.iter().try_for_each(|piece| self.run(piece, &code, visit))
+    }
+
+    /// Hands on a piece of `code` that is to run, if it is a statement.
+    fn run(
+        &self,
+        piece: &Piece<'_>,
+        code: &str,
+        visit: &mut impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+    ) -> Result<(), Unreadable> {
+        match (self.flaw(piece, code), &piece.content) {
+            (Some(flaw), _) => Err(self.unreadable(flaw)),
+            (_, Content::Statement(statement)) if statement.unfinished => {
+                Err(self.unreadable(Obstacle::new(piece.span.clone(), Cause::Text, UNFINISHED)))
+            }
+            (_, Content::Statement(statement)) => visit(statement),
+            _ => Ok(()),
+        }
+    }
+
+    /// Why it is not clear whether a statement runs. What concerns the beginning of the file is reported at the statement.
+    fn doubt(&self, piece: &Piece<'_>) -> Option<Obstacle> {
+        let is_statement = matches!(piece.content, Content::Statement(_));
+        let doubt = self.section(piece.span.start).doubt.as_ref().filter(|_| is_statement)?;
+        let span = if doubt.span.is_empty() { piece.span.start..piece.span.start } else { doubt.span.clone() };
+        Some(Obstacle { span, ..doubt.clone() })
+    }
+
+    /// What is wrong with a piece of `code` itself.
+    fn flaw(&self, piece: &Piece<'_>, code: &str) -> Option<Obstacle> {
+        let Range { start, end } = piece.span;
+        let invalid = self.invalid.get(self.invalid.partition_point(|at| *at < start)).filter(|at| **at < end);
+        match (&piece.content, invalid) {
+            (Content::Trivia(dialect), _) if end == code.len() => {
+                let last = sql::Lexer::new(&code[start..], *dialect).last()?;
+                let (comment, at) = (last.text(&code[start..]), start + last.span.start as usize);
+                let is_open = comment.strip_prefix("/*").is_some_and(|rest| !rest.ends_with("*/"));
+                is_open.then(|| Obstacle::new(at..at + 2, Cause::Text, OPEN_COMMENT))
+            }
+            (Content::Trivia(_) | Content::Delimiter, _) => None,
+            (_, Some(at)) => {
+                Some(Obstacle::new(*at..at + char::REPLACEMENT_CHARACTER.len_utf8(), Cause::Text, NOT_TEXT))
+            }
+            (Content::Client(ClientCommand { refusal, .. }), _) => {
+                let stray =
+                    code[start..end].char_indices().find_map(|(at, char)| Some((start + at, sql::stray(char)?)));
+                let stray = stray.map(|(at, why)| Obstacle::new(at..end, Cause::Text, why));
+                refusal.as_ref().map(|why| Obstacle::new(start..end, Cause::Text, why)).or(stray)
+            }
+            (Content::Statement(statement), _) => {
+                sql::mistake(statement, code).map(|mistake| Obstacle::new(mistake.span, Cause::Mistyped, mistake.why))
+            }
+        }
+    }
+
+    fn template_tag(&self) -> Option<Obstacle> {
+        let tag = self.template.hidden.first().or(self.template.names.first())?;
+        Some(Obstacle::new(tag.clone(), Cause::Condition, TEMPLATE))
+    }
+
+    /// The first placeholder of a way that has no value.
+    fn missing_value(&self, wanted: Direction) -> Option<Obstacle> {
+        let (span, name) = self.placeholders.missing.iter().find(|(span, _)| {
+            // Of the comments only a rollback of Liquibase needs values.
+            let undoes = self.placeholders.needed.binary_search_by_key(&span.start, |needed| needed.start).is_err();
+            wanted == if undoes { Direction::Down } else { self.direction(span.start) }
+        })?;
+        let why =
+            format!("The placeholder `{}` has no value. Add `--placeholder {name}=VALUE`.", &self.text[span.clone()]);
+        Some(Obstacle::new(span.clone(), Cause::Condition, why))
+    }
+
+    fn unreadable(&self, obstacle: Obstacle) -> Unreadable {
+        let at = LineIndex::new(self.text).position(self.text, obstacle.span.start);
+        Unreadable { file: self.path.to_owned(), line: at.line, column: at.column, why: obstacle.why }
+    }
+}

@@ -1,0 +1,46 @@
+//! A plan as a comment for a pull request: the verdict, one table, and what has to be decided.
+
+use std::fmt::Write;
+
+use super::lint::{cell, fenced};
+use super::plan::{Detail, HEADINGS, details, heading, row};
+use super::{Style, files};
+use crate::plan::Plan;
+use crate::plan::check::Finding;
+
+/// GitHub takes 65,536 characters in a comment. The verdict, the table and the details get so many bytes each.
+const ROOM: usize = 20_000;
+
+/// A block of code in a comment shows about so many columns.
+const STYLE: Style = Style::plain(100);
+
+/// Renders the plan, and what the checks have to say. No name in it can become a link or markup.
+pub(crate) fn markdown(plan: &Plan, findings: &[Finding], detail: Detail) -> String {
+    let mut page = "### schema plan\n\n".to_owned();
+    page += &fitted(heading(plan, findings, detail, STYLE).lines().map(|line| format!("{}\n\n", cell(line))));
+    if plan.statements.is_empty() {
+        return page;
+    }
+    let folded = files::fold_tenants(plan);
+    let _ = writeln!(page, "| {} |\n|{}", HEADINGS.join(" | "), "---|".repeat(HEADINGS.len()));
+    let rows = folded.statements.iter().map(|statement| row(statement, detail).map(|text| cell(&text)));
+    page += &fitted(rows.map(|cells| format!("| {} |\n", cells.join(" | "))));
+    let details = details(plan, &folded, findings, detail, STYLE);
+    if !details.trim().is_empty() {
+        let lines = fitted(details.trim_end().lines().map(|line| format!("{line}\n")));
+        let _ = write!(page, "\n{}", fenced("text", lines.trim_end()));
+    }
+    page
+}
+
+/// As many lines as there is room for.
+fn fitted(lines: impl Iterator<Item = String>) -> String {
+    let mut text = String::new();
+    for line in lines {
+        if text.len() + line.len() > ROOM {
+            return text + "\nThe rest is not shown here: run `schema plan`.\n\n";
+        }
+        text += &line;
+    }
+    text
+}
