@@ -9,6 +9,7 @@ use nix::unistd::Pid;
 use tokio::process::Child;
 use tokio::signal::unix::{self, SignalKind};
 
+use crate::engine::runtime::signals::ignores_hangup;
 use crate::failure::Failure;
 
 /// How long the command may take to end after it was asked to, before it is killed.
@@ -17,9 +18,26 @@ const GRACE: Duration = Duration::from_secs(10);
 /// The signals that are passed on to it.
 pub(super) const SIGNALS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
-/// Catches a signal from now on.
-pub(super) fn listen(signal: Signal) -> Result<unix::Signal, Failure> {
+/// A signal that is caught, or left ignored.
+pub(super) struct Caught(Option<unix::Signal>);
+
+impl Caught {
+    /// Waits for it.
+    pub(super) async fn recv(&mut self) -> Option<()> {
+        match &mut self.0 {
+            Some(stream) => stream.recv().await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+/// Catches a signal from now on. Under `nohup` SIGHUP stays ignored, for the command too.
+pub(super) fn listen(signal: Signal) -> Result<Caught, Failure> {
+    if signal == Signal::SIGHUP && ignores_hangup() {
+        return Ok(Caught(None));
+    }
     unix::signal(SignalKind::from_raw(signal as i32))
+        .map(|stream| Caught(Some(stream)))
         .map_err(|error| Failure::unobservable(format!("Signals cannot be listened to: {error}.")))
 }
 

@@ -21,7 +21,7 @@ fn codes(name: &str) -> &'static [ExitCode] {
     match name {
         "lint" => &[Done, No, Usage],
         "plan" | "verify" => &[Done, No, Usage, Refused, Unobservable],
-        "status" | "history" | "init" | "answer" => &[Done, Usage, Refused, Unobservable],
+        "status" | "history" | "init" | "answer" | "pause" | "throttle" => &[Done, Usage, Refused, Unobservable],
         "apply" | "restore" | "purge" | "resume" | "abort" | "upgrade" | "balancer" => {
             &[Done, No, Usage, Refused, Unobservable, Undone, Resumable, Unknown]
         }

@@ -9,6 +9,7 @@ mod folder;
 mod help;
 mod input;
 mod metrics;
+mod pacing;
 mod planning;
 mod run_id;
 mod settings;
@@ -27,8 +28,8 @@ use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
 use commands::{
-    abort, answer, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, plan, purge,
-    report, restore, resume, rules, sandbox, status, upgrade, uses, verify,
+    abort, answer, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, pause, plan,
+    purge, report, restore, resume, rules, sandbox, status, throttle, upgrade, uses, verify,
 };
 use terminal::output;
 
@@ -74,6 +75,8 @@ enum Command {
     Lint(lint::Args),
     Plan(plan::Args),
     Apply(apply::Args),
+    Pause(pause::Args),
+    Throttle(throttle::Args),
     Resume(resume::Args),
     Abort(abort::Args),
     Status(status::Args),
@@ -140,6 +143,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Lint(args) => lint::run(args, global),
         Command::Plan(args) => plan::run(args, global),
         Command::Apply(args) => apply::run(args, global),
+        Command::Pause(args) => pause::run(args, global),
+        Command::Throttle(args) => throttle::run(args, global),
         Command::Resume(args) => resume::run(args, global),
         Command::Abort(args) => abort::run(args, global),
         Command::Status(args) => status::run(args, global),

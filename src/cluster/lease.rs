@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterError, Rows};
+use crate::run::pacing::{Requests, Wait};
 
 /// How often a holder moves its beat.
 pub(crate) const BEAT: Duration = Duration::from_secs(2);
@@ -31,6 +32,9 @@ pub struct Holder {
     /// Random for each acquisition, so that no other, even by the same process, is mistaken for this one.
     #[serde(default)]
     pub taking: String,
+    /// It heeds [`Requests`]. Earlier versions do not.
+    #[serde(default)]
+    pub takes_requests: bool,
 }
 
 impl Holder {
@@ -44,7 +48,7 @@ impl Holder {
             .map_or_else(|| "?".to_owned(), |user| user.name);
         // The hasher's keys come from the system's source of randomness, and differ from one to the next.
         let taking = format!("{:016x}", RandomState::new().build_hasher().finish());
-        Self { user, host, pid, place: place_of(pid).unwrap_or_default(), taking }
+        Self { user, host, pid, place: place_of(pid).unwrap_or_default(), taking, takes_requests: true }
     }
 
     /// Whether it is certain that the process is no more: it belongs to this boot and this name space, and is gone.
@@ -96,6 +100,18 @@ pub struct LeaseRow {
     pub run: Option<String>,
     /// The process that holds it.
     pub holder: Option<Holder>,
+    /// What is asked of that process.
+    pub requests: Requests,
+    /// Why that process waits, where it does.
+    pub waits: Option<Wait>,
+}
+
+/// What the column `holder` has beside the [`Holder`]. It goes when the lease changes hands, so no request outlives its process.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Beside {
+    requests: Requests,
+    waits: Option<Wait>,
 }
 
 impl LeaseRow {
@@ -115,7 +131,11 @@ impl LeaseRow {
             )));
         };
         let holder: Option<String> = row.get("holder")?;
+        let beside = holder.as_deref().and_then(|text| serde_json::from_str(text).ok());
+        let Beside { requests, waits } = beside.unwrap_or_default();
         Ok(Self {
+            requests,
+            waits,
             token: row.get("token")?,
             beat: row.get("beat")?,
             run: row.get("run")?,

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 pub use upgrade::UpgradeEvent;
 
-use crate::run::{Direction, Outcome};
+use crate::run::{Direction, Outcome, Standing};
 use crate::verify::rows::RowVerdict;
 
 /// The version of the events' form.
@@ -276,6 +276,25 @@ pub enum Event {
         /// What.
         text: String,
     },
+    /// The run waits at a checkpoint, and keeps its lease. All nodes serve.
+    Paused {
+        /// `pause`, `hold` or `window`.
+        reason: String,
+        /// The step that comes next, in words.
+        before: String,
+        /// When the window opens: RFC 3339 in UTC.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        until: Option<String>,
+        /// In words, with what stays in force meanwhile.
+        text: String,
+    },
+    /// It goes on.
+    Resumed {
+        /// How long it has waited.
+        seconds: f64,
+    },
+    /// Which node holds which statement, when a run stops half-way.
+    Standing(Standing),
     /// Something that a person should know.
     Hint {
         /// The node, where it is about one.
@@ -339,6 +358,8 @@ pub struct Seconds {
     pub settle: f64,
     /// Comparing rows between the nodes.
     pub verify_rows: f64,
+    /// Waiting for `schema resume` or for the window.
+    pub paused: f64,
     /// Writing the journal.
     pub journal: f64,
     /// Each node's DDL on its own.

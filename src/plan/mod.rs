@@ -43,6 +43,7 @@ pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use estimate::Amount;
+pub use estimate::catch_up::WriteLoad;
 pub use estimate::rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
 pub(crate) use estimate::round_trips::add_round_trips;
 pub use estimate::work::{Job, WorkKind};

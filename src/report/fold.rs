@@ -26,7 +26,7 @@ pub fn fold(text: &str, width: u16, hang: usize) -> String {
 }
 
 /// How many columns a text takes, colours aside.
-fn columns(text: &str) -> usize {
+pub(super) fn columns(text: &str) -> usize {
     let (mut all, mut rest) = (0, text);
     while let Some(char) = rest.chars().next() {
         let escape = colour(rest);

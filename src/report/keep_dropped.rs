@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Style, table};
+use super::Style;
+use super::grid::Grid;
 use crate::ddl::{Kept, moment};
 
 /// The name that a person types to mean this one: that before the drop, or that of today for an older one of the same name.
@@ -14,13 +15,13 @@ fn name(kept: &Kept, all: &[Kept]) -> String {
 
 /// A line for each, the last drop first.
 pub fn human(kept: &[Kept], now: Timestamp, style: Style) -> String {
-    let mut page = table(style, ["dropped", "at", "kept until"]);
+    let mut page = Grid::new(["dropped", "at", "kept until"]);
     for one in kept {
         let term = one.label.term;
         let until = if one.is_due(now) { style.warn("`schema purge` removes it") } else { moment(term.until) };
         page.add_row([name(one, kept), moment(term.dropped), until]);
     }
-    format!("{page}\n")
+    page.render(style)
 }
 
 /// For programs.

@@ -2,6 +2,7 @@
 
 pub(crate) mod files;
 mod fold;
+mod grid;
 pub mod keep_dropped;
 pub mod lint;
 pub mod live;

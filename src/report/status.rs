@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Style, table};
+use super::Style;
+use super::grid::Grid;
 use crate::ddl::Kept;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{
@@ -224,7 +225,8 @@ pub fn human(status: &Status, style: Style) -> String {
         let _ = writeln!(out, "{}", style.bad("No node could be seen."));
     }
     let fixed = ["node", "address", "state", "writes/s", "queue", "paused", "clients"];
-    let mut page = table(style, fixed.into_iter().chain(status.balancers.iter().map(|one| heading(one, status))));
+    let mut page =
+        Grid::new(fixed.into_iter().chain(status.balancers.iter().map(|one| heading(one, status)))).with_prose(1);
     for node in &status.nodes {
         let mut row = vec![node.node.clone(), node.address.clone()];
         match &node.facts {
@@ -249,7 +251,7 @@ pub fn human(status: &Status, style: Style) -> String {
         }
         page.add_row(row);
     }
-    let _ = writeln!(out, "{page}");
+    out.push_str(&page.render(style));
     for (names, why) in unseen_nodes(&status.nodes) {
         let _ = writeln!(out, "{} {names}: {why}", style.bad("not seen:"));
     }
@@ -266,8 +268,11 @@ pub fn human(status: &Status, style: Style) -> String {
             let _ = writeln!(out, "No run is open.");
         }
         Ok(Some(run)) => {
-            let step = run.last_step.as_ref().map_or_else(String::new, |step| format!("; last step: {step}"));
-            let _ = writeln!(out, "Run {} has begun at {} UTC{step}.", run.run, run.started);
+            let step = run.last_step.as_ref().filter(|step| *step != "end");
+            let step = step.map_or_else(String::new, |step| format!("; last step: {step}"));
+            let started = run.started.split('.').next().unwrap_or_default();
+            let _ = writeln!(out, "Run {} has begun at {started} UTC{step}.", run.run);
+            out.extend(run.standing.iter().map(|standing| super::run::standing(standing, style)));
         }
         // Where no node answers, the journal cannot be read either.
         Err(_) if status.seen().next().is_none() => {}

@@ -13,7 +13,7 @@ use crate::migration::{Direction, Text};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen, healthy};
 use crate::plan::{Analyzer, Keeping, Policy, Rolling, Situation, build};
-use crate::run::{self, Ending, Outcome};
+use crate::run::{self, Ending, Holds, Life, OpenRun, Outcome, Standing, StatementStanding};
 
 const PAGE: Style = Style::plain(120);
 
@@ -97,6 +97,78 @@ fn the_status_of_a_cluster() {
     insta::assert_snapshot!(status::human(&status, PAGE));
 }
 
+/// The page as a terminal of 80 columns shows it. Colours move nothing.
+fn at_80_columns(page: impl Fn(Style) -> String) -> String {
+    let folded = |colour| super::fold(&page(Style { width: 80, colour }), 80, 4);
+    let plain = folded(false);
+    assert_eq!(anstream::adapter::strip_str(&folded(true)).to_string(), plain);
+    assert!(plain.lines().all(|line| line.chars().count() <= 80), "{plain}");
+    plain
+}
+
+fn half_way() -> Standing {
+    use Holds::{No, Yes};
+    let statement = |index, name: &str, on: [Holds; 3]| StatementStanding { index, name: name.into(), on: on.into() };
+    let mut statements = vec![
+        statement(1, "add column on shop.orders", [Yes; 3]),
+        statement(2, "add index, add foreign key, modify column, drop column on shop.order_positions", [Yes, Yes, No]),
+    ];
+    statements.extend((3..9).map(|index| statement(index, "modify column on shop.orders", [No; 3])));
+    Standing { nodes: ["n1", "n2", "n3"].map(ToOwned::to_owned).into(), statements }
+}
+
+/// `init` prints the same page.
+#[test]
+fn the_status_at_80_columns() {
+    let mut nodes = ["n1", "n2", "n3"].map(healthy);
+    nodes.iter_mut().for_each(|node| node.address = "10.100.200.101:3306".to_owned());
+    let serves =
+        NodeInBalancer { standing: "serving".to_owned(), usable: true, sessions: Some(12), places: Vec::new() };
+    let all = nodes.iter().map(|node| (node.node.clone(), serves.clone())).collect();
+    let run = OpenRun {
+        run: "20261226-020425-2c6a48".into(),
+        kind: "apply".into(),
+        state: "stopped".into(),
+        title: "ALTER TABLE shop.orders (7 statements), CREATE INDEX shop.orders".into(),
+        holder: "anna@deploy-1 (process 4)".into(),
+        started: "2026-12-26 02:04:25.182077".into(),
+        lease_held: false,
+        life: Life::Stopped,
+        out_of_service: Vec::new(),
+        guarded: Vec::new(),
+        last_step: Some("end".into()),
+        waits: None,
+        standing: Some(half_way()),
+    };
+    let status = Status {
+        nodes: nodes.into(),
+        balancers: vec![BalancerStatus { name: "haproxy a".to_owned(), error: None, nodes: all, notes: Vec::new() }],
+        run: Ok(Some(run)),
+        kept: Ok(Vec::new()),
+        leftovers: Vec::new(),
+        at: "2026-12-26T09:00:00Z".parse().unwrap(),
+    };
+    insta::assert_snapshot!(at_80_columns(|style| status::human(&status, style)));
+}
+
+#[test]
+fn the_history_and_a_stop_at_80_columns() {
+    let run = serde_json::json!({
+        "run": "20261226-020425-2c6a48", "started": "2026-12-26 02:04:25.182077", "kind": "apply", "state": "done",
+        "title": "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers",
+        "predicted_seconds": 38.51, "outcome": { "seconds": { "total": 80.87 } },
+        "statements": [{
+            "index": 1, "sql": "ALTER TABLE shop.orders ADD COLUMN shipped DATETIME NULL", "method": "TOI",
+            "estimate": { "total_seconds": 0.02 }, "measured": [{ "seconds": 0.01 }],
+        }],
+    });
+    let history = at_80_columns(|style| super::run::history(std::slice::from_ref(&run), style));
+    let (text, left) = ("Stopped by SIGTERM.".to_owned(), vec![half_way().words()]);
+    let ending = Ending { outcome: Outcome::Resumable, text, left, error: None };
+    let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
+    insta::assert_snapshot!(format!("{history}\n{stop}"));
+}
+
 #[test]
 fn the_events_of_a_run() {
     let (node, sql) = (|| "n1".to_owned(), || "ALTER TABLE orders\n  MODIFY n BIGINT".to_owned());
@@ -176,7 +248,10 @@ fn the_events_of_a_run() {
     ] {
         let ending =
             Ending { outcome, text: "Why it ended.".into(), left: vec!["n2 is out of rotation".into()], error: None };
-        lines.push_str(&format!("\n{outcome:?}: {}", answer(&ending, Some(&seconds), &["app.t".to_owned()], PAGE)));
+        lines.push_str(&format!(
+            "\n{outcome:?}: {}",
+            answer(&ending, Some(&seconds), &["app.t".to_owned()], None, PAGE)
+        ));
     }
     insta::assert_snapshot!(lines);
 }

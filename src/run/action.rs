@@ -15,6 +15,8 @@ pub enum Action {
         /// What is waited for, in a sentence.
         why: String,
     },
+    /// Waits while the run is paused, held, or outside its window. All nodes serve. Changes nothing.
+    Checkpoint(Before),
     /// Sets `slave_type_conversions` on every node.
     OpenWindow,
     /// Gives every node the value back that it had.
@@ -111,6 +113,17 @@ pub enum Action {
     Tidy,
 }
 
+/// What comes after a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Before {
+    /// A statement for all nodes, a row change, or the filling of a copy.
+    Statement,
+    /// The turn of this node.
+    Node(usize),
+    /// The swap of a copy.
+    Swap,
+}
+
 impl Action {
     /// Whether it changes anything, so that the intent must be in the journal first.
     pub fn changes(&self) -> bool {
@@ -118,6 +131,7 @@ impl Action {
             self,
             Self::Survey
                 | Self::Pause { .. }
+                | Self::Checkpoint(_)
                 | Self::Preflight { .. }
                 | Self::Compare { .. }
                 | Self::Settle { .. }
@@ -131,6 +145,7 @@ impl Action {
             self,
             Self::Survey
                 | Self::Pause { .. }
+                | Self::Checkpoint(_)
                 | Self::Preflight { .. }
                 | Self::Drain { .. }
                 | Self::Release { .. }
@@ -165,6 +180,7 @@ impl Action {
         match self {
             Self::Survey => "survey",
             Self::Pause { .. } => "pause",
+            Self::Checkpoint(_) => "checkpoint",
             Self::OpenWindow => "open_window",
             Self::CloseWindow => "close_window",
             Self::Guard => "guard",
@@ -244,6 +260,8 @@ pub enum Begun {
 pub enum Answer {
     /// It is in force, and was seen to be.
     Done,
+    /// The run has waited at a checkpoint. What it saw before is out of date.
+    Waited,
     /// What a survey saw.
     Survey {
         /// One entry a node.
@@ -270,8 +288,8 @@ pub enum Input {
     Start,
     /// The answer to the command of that number. Late and repeated ones are ignored.
     Answer(u64, Answer),
-    /// The user wants to stop: Ctrl-C or SIGTERM.
-    Interrupt,
+    /// The run is to stop. The sentence names the cause.
+    Interrupt(String),
     /// Another run holds the lease now: nothing more may be done.
     LeaseLost(String),
 }

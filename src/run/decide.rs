@@ -1,8 +1,9 @@
 //! From the state to the one next action: the order that all methods share. Their own steps are in `method`.
 
 use super::method::lacks_shield;
+use super::method_state::MethodState;
 use super::plan::RunPass;
-use super::{Action, Direction, Goal, Place, RunPlan, State};
+use super::{Action, Before, Direction, Extent, Goal, Place, RunPlan, State};
 
 /// How long a run waits before it looks again at nodes that are not ready, in milliseconds.
 const PAUSE_MILLIS: u64 = 500;
@@ -49,9 +50,33 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         .or_else(|| away.map(|node| with_node_away(state, pass, node)))
         .or_else(|| steps.next(state, pass));
     match action {
-        Some(action) => Next::Do(action),
+        Some(action) => Next::Do(checkpoint(state, pass, &action).map_or(action, Action::Checkpoint)),
         None if state.goal == Goal::Forward && wanting.is_none() => Next::Turn,
         None => Next::End,
+    }
+}
+
+/// The checkpoint that comes before an action, where the run can wait for any time. What puts something right has none: a node
+/// that is away, a lost guard, or a node that has ignored a statement in TOI.
+///
+/// The checks before a step have one too. So they are not made hours early, and a pause that comes during them still counts.
+fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> {
+    if state.now.passed_checkpoint || state.goal == Goal::Stop || state.away().is_some() {
+        return None;
+    }
+    let begins = state.goal == Goal::Forward && state.all_hold(0);
+    match (state.method, action) {
+        (MethodState::Rsu(_), Action::Preflight { node } | Action::Drain { node }) => Some(Before::Node(*node)),
+        (MethodState::Rsu(_), Action::OpenWindow | Action::Clear | Action::Guard) if begins => {
+            state.next_node(pass).map(Before::Node)
+        }
+        (MethodState::Copy(_), Action::Clear | Action::Swap) if state.method.copy() == Extent::Whole => {
+            Some(Before::Swap)
+        }
+        (_, Action::Clear | Action::Toi { .. } | Action::Copy | Action::ChangeRows) if begins => {
+            Some(Before::Statement)
+        }
+        _ => None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, Goal, Place, RunPlan, State};
+use super::{FaultKind, Goal, Place, RunPlan, Standing, State};
 use crate::failure::ExitCode;
 use crate::plan::Method;
 
@@ -181,7 +181,9 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let Some(pass) = plan.passes.get(state.pass) else { return left };
+    if state.pass >= plan.passes.len() {
+        return left;
+    }
     if state.pass > 0 && state.goal == Goal::Back && state.fault.is_none() {
         let stay: Vec<String> = plan.passes[..state.pass]
             .iter()
@@ -194,23 +196,7 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
         ));
     }
     if state.mixed() {
-        left.push(who_has_what(plan, state, pass.statements.len()));
+        left.push(Standing::of(plan, state).words());
     }
     left
-}
-
-/// Which nodes have how much of the pass that is not complete.
-fn who_has_what(plan: &RunPlan, state: &State, statements: usize) -> String {
-    let with = |done: usize| {
-        let nodes = state.nodes.iter().zip(&plan.nodes).filter(|(node, _)| node.done == done);
-        nodes.map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ")
-    };
-    if statements == 1 {
-        return format!("The new schema is on {}, the old one on {}.", with(1), with(0));
-    }
-    let mut amounts: Vec<usize> = state.nodes.iter().map(|node| node.done).collect();
-    amounts.sort_unstable_by(|one, other| other.cmp(one));
-    amounts.dedup();
-    let parts: Vec<String> = amounts.iter().map(|done| format!("{done} on {}", with(*done))).collect();
-    format!("Of the {statements} statements that were under way, there are {}.", parts.join("; "))
 }

@@ -66,7 +66,7 @@ impl Machine {
                     Vec::new()
                 }
             },
-            Input::Interrupt => self.interrupt(),
+            Input::Interrupt(cause) => self.interrupt(cause),
             Input::LeaseLost(text) => {
                 self.state.blame(Fault::new(FaultKind::LeaseLost, text));
                 self.state.now.stuck = true;
@@ -75,10 +75,10 @@ impl Machine {
         }
     }
 
-    fn interrupt(&mut self) -> Vec<Effect> {
+    fn interrupt(&mut self, cause: String) -> Vec<Effect> {
         let again = self.state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Interrupted);
         let stopping = self.state.goal == Goal::Stop;
-        self.state.stop_for(Fault::new(FaultKind::Interrupted, "Stopped at your request."));
+        self.state.stop_for(Fault::new(FaultKind::Interrupted, cause));
         match &self.pending {
             Some(Command { id, action: Action::Pause { .. } }) => {
                 // A run that stops still waits for the node that it has out of rotation; who asks once more does not.
@@ -124,7 +124,8 @@ impl Machine {
     /// Stops a run that takes the same step again and again. Waiting has a limit of its own: the plan's patience.
     fn goes_round(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
-        let waits = matches!(action, Action::Survey | Action::Pause { .. } | Action::Kill { .. });
+        let waits =
+            matches!(action, Action::Survey | Action::Pause { .. } | Action::Checkpoint(_) | Action::Kill { .. });
         if waits || state.repeats((action.name(), action.node())) <= REPEATS {
             return false;
         }
@@ -142,6 +143,7 @@ impl Machine {
         self.untouched = !state.touched;
         state.touched |= action.changes();
         state.now.sound &= !action.changes();
+        state.now.passed_checkpoint = false;
         state.method.steps().intend(action);
         match action {
             Action::Drain { node } => {
@@ -188,6 +190,12 @@ impl Machine {
             (Action::Pause { millis, .. }, _) => {
                 state.now.pause = None;
                 state.now.waited = state.now.waited.saturating_add(*millis);
+            }
+            (Action::Checkpoint(_), Answer::Waited | Answer::Cancelled) => {
+                let now = &mut state.now;
+                (now.surveyed, now.cleared, now.passed_preflight) = (false, false, None);
+                // A run may wait any number of times.
+                now.steps.0.clear();
             }
             (Action::Compare { node }, Answer::Fingerprint(schema)) => self.compared(*node, schema),
             (
@@ -364,6 +372,7 @@ impl Machine {
 fn done(state: &mut State, action: &Action) {
     state.method.steps().done(action);
     match action {
+        Action::Checkpoint(_) => state.now.passed_checkpoint = true,
         Action::Preflight { node } => state.now.passed_preflight = Some(*node),
         Action::Drain { node } => {
             state.nodes[*node].place = Place::Out;

@@ -17,16 +17,18 @@ mod machine;
 mod method;
 mod method_state;
 mod open_run;
+pub mod pacing;
 mod plan;
 mod record;
 mod rollback;
 #[cfg(test)]
 mod simulation;
+mod standing;
 mod state;
 mod survey;
 mod survey_verdict;
 
-pub use action::{Action, Answer, Begun, Command, Effect, Input, Seen};
+pub use action::{Action, Answer, Before, Begun, Command, Effect, Input, Seen};
 pub use direction::Direction;
 pub use ending::{Ending, Outcome};
 pub use life_cycle::{RunKind, RunState};
@@ -35,4 +37,5 @@ pub use method_state::Extent;
 pub use open_run::{Life, OpenRun};
 pub use plan::RunPlan;
 pub use record::Record;
+pub use standing::{Holds, Standing, StatementStanding};
 pub use state::{Fault, FaultKind, Goal, Node, Place, State};

@@ -4,6 +4,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::life_cycle::{RunKind, RunState};
+use super::pacing::Wait;
+use super::standing::Standing;
 use crate::failure::Failure;
 
 /// Whether somebody is at work on a run.
@@ -43,6 +45,10 @@ pub struct OpenRun {
     pub guarded: Vec<String>,
     /// The last step that it wrote down.
     pub last_step: Option<String>,
+    /// Why its process waits, where it does.
+    pub waits: Option<Wait>,
+    /// Which node holds which statement, by the journal.
+    pub standing: Option<Standing>,
 }
 
 impl OpenRun {
@@ -71,6 +77,7 @@ impl OpenRun {
             }
             Life::Stopped => format!("Run {run} ({kind}) is unfinished: {title}. It stopped half-way."),
         };
+        let begun = self.waits.as_ref().map_or(begun.clone(), |wait| format!("{begun} {}", wait.text));
         let begun = match &self.guarded[..] {
             [] => begun,
             tables => format!(
@@ -92,7 +99,12 @@ impl OpenRun {
 
     /// What to do about it, in words.
     pub(crate) fn way_on(&self) -> &'static str {
+        let waits = self.waits.as_ref().map(|wait| wait.reason.as_str());
         match (self.life, self.kind) {
+            _ if waits == Some("window") => {
+                "`schema resume --ignore-window` lets it go on now, `schema abort` ends it."
+            }
+            _ if waits.is_some() => "`schema resume` lets it go on, `schema abort` ends it.",
             (Life::Alive, _) => "Wait until it has ended; `schema status` shows where it is.",
             (_, RunKind::Upgrade) => {
                 "`schema upgrade resume` finishes it, `schema upgrade run --rollback` takes it back; `schema abort \
@@ -150,6 +162,8 @@ mod tests {
             out_of_service: out.iter().map(|node| (*node).to_owned()).collect(),
             guarded: out.iter().map(|_| "app.t".to_owned()).collect(),
             last_step: None,
+            waits: None,
+            standing: None,
         };
         for (open, words, next) in [
             (

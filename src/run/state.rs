@@ -172,6 +172,8 @@ pub struct Now {
     pub surveyed: bool,
     /// Every node was asked at that look, and stands as the goal `forward` wants it.
     pub sound: bool,
+    /// A checkpoint was passed, and nothing has happened since.
+    pub passed_checkpoint: bool,
     /// A pause is due before the next survey, and this is what for.
     pub pause: Option<String>,
     /// For how many milliseconds the run has waited for nodes to come back.

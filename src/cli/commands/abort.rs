@@ -1,12 +1,12 @@
 //! `schema abort`.
 
-use super::resume::{EndArgs, NOTHING_OPEN, end};
+use super::resume::{EndArgs, IgnoreWindow, NOTHING_OPEN, end};
 use crate::cli::Global;
 use crate::cli::terminal::run_view::RunView;
 use crate::engine::{self, Way};
 use crate::failure::{ExitCode, Failure};
 
-/// Ends a run that stopped half-way: undoes what can be undone, and puts every node back in rotation.
+/// Ends a run that waits, or stopped half-way: undoes what can be undone, and puts every node back in rotation.
 ///
 /// Where a statement has no inverse, nothing is undone and the message says what a person has to decide.
 #[derive(Debug, clap::Args)]
@@ -24,7 +24,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    if args.forget { crate::cli::block_on(forget(&args.end, global)) } else { end(Way::Back, &args.end, global) }
+    if args.forget {
+        crate::cli::block_on(forget(&args.end, global))
+    } else {
+        end(Way::Back, &args.end, IgnoreWindow::default(), global)
+    }
 }
 
 async fn forget(args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {

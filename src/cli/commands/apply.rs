@@ -6,18 +6,23 @@ use std::path::PathBuf;
 use crate::cli::Global;
 use crate::cli::input::read_file;
 use crate::cli::metrics::MetricsArg;
+use crate::cli::pacing::{self, PacingArgs};
 use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::consent::{Consent, Question, Terminal, this_command_with};
+use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
+use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
+use crate::plan::check::Verdict;
 use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
 use crate::report;
 use crate::run::Ending;
+use crate::run::pacing::Pacing;
 
 /// Plans, checks, runs and verifies.
 ///
@@ -28,6 +33,7 @@ use crate::run::Ending;
 Examples:
   schema apply migration.sql
   schema apply --dry-run migration.sql
+  schema apply --detach --window 'Mon-Fri 01:00-05:00 Europe/Berlin' migration.sql
   schema apply --databases 'shop_*' db/migrations
   schema apply --yes -e 'ALTER TABLE app.orders ADD COLUMN shipped DATETIME'
   schema apply --down --database app db/migrations/20260101_orders.sql
@@ -42,6 +48,13 @@ pub(crate) struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    pacing: PacingArgs,
+    /// The share of the time in which row changes and copies work, such as 25%. `schema throttle` changes it meanwhile.
+    #[arg(long, value_name = "SHARE", value_parser = pacing::percent)]
+    throttle: Option<u8>,
+    #[command(flatten)]
+    detach: Detach,
+    #[command(flatten)]
     consent: Consent,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
@@ -53,6 +66,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    if args.detach.is_due() {
+        return crate::cli::block_on(detach::start());
+    }
     crate::cli::block_on(apply(args, global))
 }
 
@@ -129,7 +145,8 @@ async fn plan_and_run(
         return Ok(resumed.map_or(idle, Outcome::Ran));
     }
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
-    let ending = run_planned(planned, &options, connector, settings, global, view).await?;
+    let pacing = Pacing { throttle: args.throttle, ..args.pacing.over(Pacing::default()) };
+    let ending = run_paced((planned, pacing), &options, connector, settings, global, view).await?;
     Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
 }
 
@@ -193,6 +210,19 @@ pub(crate) async fn run_planned(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
+    run_paced((planned, Pacing::default()), options, connector, settings, global, view).await
+}
+
+async fn run_paced(
+    (mut planned, pacing): (Planned, Pacing),
+    options: &RunOptions,
+    connector: &Connector,
+    settings: &Settings,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Option<Ending>, Failure> {
+    let paced = pacer::findings_of(&planned.plan, &pacing, connector).await?;
+    planned.findings.extend(paced.iter().cloned());
     global.recorder.checked(&planned.findings);
     let mut plan = planned.plan;
     if options.format == RunFormat::Ndjson {
@@ -202,6 +232,7 @@ pub(crate) async fn run_planned(
     }
     let mut warnings = planned.findings.clone();
     warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()));
+    warnings.extend(paced.into_iter().filter(|finding| finding.verdict == Verdict::Warned));
     if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
         output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());
     }
@@ -236,7 +267,7 @@ pub(crate) async fn run_planned(
         plan.accepted.push(DATA_LOSS.to_owned());
     }
     let mut signals = Signals::listen()?;
-    engine::apply(plan, connector, settings, view, &mut signals).await.map(Some)
+    engine::apply_paced(plan, pacing, connector, settings, view, &mut signals).await.map(Some)
 }
 
 /// Where the plan comes from.

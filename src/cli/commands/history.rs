@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cli::Global;
 use crate::cli::terminal::output::Format;
+use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -58,7 +59,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
         Format::Human if runs.is_empty() => output::print("No run yet.")?,
         Format::Human => {
-            output::print(&report::run::history(&runs.iter().map(as_json).collect::<Vec<_>>(), screen::of_stdout()))?
+            print_folded(&report::run::history(&runs.iter().map(as_json).collect::<Vec<_>>(), screen::of_stdout()))?
         }
     }
     Ok(ExitCode::Done)

@@ -1,22 +1,27 @@
 //! `schema resume`.
 
+use serde_json::json;
+
 use crate::cli::Global;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::terminal::consent::{Consent, Question};
+use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
-use crate::config::ConnectionArgs;
+use crate::cluster::Connector;
+use crate::config::{ConnectionArgs, Settings};
+use crate::engine::runtime::control::Control;
 use crate::engine::{self, Signals, Way};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
-use crate::run::Ending;
+use crate::run::{Ending, RunKind};
 
 /// The answer where there is nothing to end.
 pub(crate) const NOTHING_OPEN: &str = "No run is open: there is nothing to do.";
 
-/// Finishes a run that stopped half-way.
+/// Lets a paused run go on, or finishes one that stopped half-way.
 ///
-/// Looks at every node first: what is observed there wins over what the journal remembers. May be started from any
-/// host.
+/// A paused run goes on in its own process, and this returns at once. For a stopped run it looks at every node first: what is
+/// observed there wins over what the journal remembers. May be started from any host.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -26,6 +31,18 @@ Examples:
 pub(crate) struct Args {
     #[command(flatten)]
     end: EndArgs,
+    #[command(flatten)]
+    window: IgnoreWindow,
+    #[command(flatten)]
+    detach: Detach,
+}
+
+/// `--ignore-window`.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub(crate) struct IgnoreWindow {
+    /// Go on now, and to the end, whatever the run's window says.
+    #[arg(long)]
+    pub(crate) ignore_window: bool,
 }
 
 /// What `resume` and `abort` share.
@@ -64,30 +81,87 @@ impl EndArgs {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    end(Way::Forward, &args.end, global)
+    if args.detach.is_due() {
+        return crate::cli::block_on(detach::start());
+    }
+    end(Way::Forward, &args.end, args.window, global)
 }
 
 /// Ends the open run, one way or the other.
-pub(crate) fn end(way: Way, args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {
+pub(crate) fn end(way: Way, args: &EndArgs, window: IgnoreWindow, global: &Global) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
     let mut view = RunView::new(args.format, global);
-    let ended = crate::cli::block_on(take_over(way, args, global, &mut view));
-    metrics.finish(view.pass_on(ended).and_then(|ending| match ending {
-        Some(ending) => Ok(view.finish(&ending)),
-        None => view.finish_idle(NOTHING_OPEN),
+    let ended = crate::cli::block_on(take_over(way, args, window, global, &mut view));
+    metrics.finish(view.pass_on(ended).and_then(|ended| match ended {
+        Ended::Ran(ending) => Ok(view.finish(&ending)),
+        Ended::Idle(text) => view.finish_idle(&text),
     }))
 }
 
-/// `None` when no run is open.
-async fn take_over(way: Way, args: &EndArgs, global: &Global, view: &mut RunView) -> Result<Option<Ending>, Failure> {
+enum Ended {
+    Ran(Ending),
+    /// This process has run nothing, for this reason.
+    Idle(String),
+}
+
+/// Lets a run go on whose process waits. What to say of it; `None` where there is no such process.
+pub(crate) async fn release(
+    window: IgnoreWindow,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<Option<String>, Failure> {
+    // A journal that cannot be read is reported by the takeover.
+    let Ok(Some(control)) = Control::open(connector, settings).await else { return Ok(None) };
+    if !(control.is_paused() || window.ignore_window) {
+        control.close().await;
+        return Ok(None);
+    }
+    let fields =
+        if window.ignore_window { json!({ "pause": false, "ignore_window": true }) } else { json!({ "pause": false }) };
+    Ok(control.ask(&fields).await?.map(|reached| match reached.waits.filter(|wait| wait.reason == "window") {
+        Some(wait) if !window.ignore_window => format!("Run {} is no longer paused. {}", reached.run, wait.text),
+        _ => format!("Run {} goes on. `schema status --follow` shows it.", reached.run),
+    }))
+}
+
+/// Has a run stop whose process waits, so that it can be taken over. Its id and kind; `None` where there is no such run.
+async fn stop_waiting(
+    agreed: Option<&str>,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<Option<(String, RunKind)>, Failure> {
+    let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
+    let waiting = control.waiting().await?.filter(|found| agreed.is_none_or(|agreed| agreed == found.run.id));
+    match waiting {
+        Some(_) => control.stop().await?,
+        None => control.close().await,
+    }
+    Ok(waiting.map(|found| (found.run.id, found.run.kind)))
+}
+
+async fn take_over(
+    way: Way,
+    args: &EndArgs,
+    window: IgnoreWindow,
+    global: &Global,
+    view: &mut RunView,
+) -> Result<Ended, Failure> {
     let (consent, gone) = (args.consent, &args.gone());
     let command = if way == Way::Back { "schema abort" } else { "schema resume" };
     let settings = global.settings_to_change(command, "schema status", &args.connection)?;
     global.recorder.announce(if way == Way::Back { "abort" } else { "resume" }, &settings);
     let connector = global.connect(&settings).await?;
+    if way == Way::Forward
+        && *gone == engine::LostMembers::default()
+        && let Some(text) = release(window, &connector, &settings).await?
+    {
+        return Ok(Ended::Idle(text));
+    }
     let mut agreed = None;
     if !consent.yes {
-        let Some(left) = engine::remaining(way, gone, &connector, &settings).await? else { return Ok(None) };
+        let Some(left) = engine::remaining(way, gone, &connector, &settings).await? else {
+            return Ok(Ended::Idle(NOTHING_OPEN.to_owned()));
+        };
         let cluster = connector.cluster_name().await;
         let question = Question {
             page: &|style| report::run::remaining(&left.run, way == Way::Back, &left.statements, style),
@@ -100,6 +174,20 @@ async fn take_over(way: Way, args: &EndArgs, global: &Global, view: &mut RunView
         consent.get(&question)?;
         agreed = Some(left.run);
     }
-    let mut signals = Signals::listen()?;
-    engine::take_over(way, gone, agreed.as_deref(), &connector, &settings, view, &mut signals).await
+    let stopped = if way == Way::Back { stop_waiting(agreed.as_deref(), &connector, &settings).await? } else { None };
+    if let Some((run, RunKind::Upgrade)) = &stopped {
+        let text = format!(
+            "Run {run} has stopped between two nodes. `schema upgrade run --rollback` takes back what it has upgraded."
+        );
+        return Ok(Ended::Idle(text));
+    }
+    let (mut signals, terms) = (
+        Signals::listen()?,
+        engine::Takeover { way, gone, agreed: agreed.as_deref(), ignore_window: window.ignore_window },
+    );
+    Ok(match (engine::take_over_as(terms, &connector, &settings, view, &mut signals).await?, stopped) {
+        (Some(ending), _) => Ended::Ran(ending),
+        (None, Some((run, _))) => Ended::Idle(format!("Run {run} has ended. Nothing of it is left to undo.")),
+        (None, None) => Ended::Idle(NOTHING_OPEN.to_owned()),
+    })
 }

@@ -8,14 +8,16 @@ use serde::Deserialize;
 use tokio::time::sleep;
 
 use crate::cli::terminal::live_view::Live;
-use crate::cli::terminal::output;
+use crate::cli::terminal::prose::print_folded;
+use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
 use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
+use crate::report;
 use crate::report::track::{Board, Chunk};
-use crate::run::{Life, RunState};
+use crate::run::{Life, RunState, Standing};
 
 /// How often the journal is read.
 const EVERY: Duration = Duration::from_secs(1);
@@ -86,8 +88,10 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     let Some(row) = row else { return Ok(ExitCode::Done) };
     let text = row.summary["text"].as_str().or(row.summary["reason"].as_str()).unwrap_or_default();
     let text = if text.is_empty() { String::new() } else { format!("\n  {text}") };
-    output::print(&format!(
-        "Run {} ended: {}.{text}\n  Full report: schema report {0}\n",
+    let standing = Standing::deserialize(&row.summary["standing"]).ok();
+    let table = standing.map_or_else(String::new, |standing| report::run::standing(&standing, screen::of_stdout()));
+    print_folded(&format!(
+        "Run {} ended: {}.{text}\n{table}  Full report: schema report {0}\n",
         row.id,
         row.state.to_string().replace('_', " ")
     ))?;

@@ -4,17 +4,20 @@ use std::pin::Pin;
 
 use clap::Subcommand;
 
-use super::resume::Gone;
+use super::resume::{Gone, IgnoreWindow, release};
 use crate::cli::Global;
 use crate::cli::metrics::MetricsArg;
+use crate::cli::pacing::{self, PacingArgs};
 use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::output::{self, Format, print, print_json};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::screen;
 use crate::config::ConnectionArgs;
 use crate::engine::open_run;
 use crate::engine::upgrade::{Options, Upgrader, status};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::check::Verdict;
+use crate::plan::check::{Finding, Verdict, worst};
 use crate::upgrade::{UpgradePlan, VerdictWord, human};
 
 /// Minor-version rolling upgrade of the server binaries, node by node.
@@ -52,14 +55,18 @@ struct Destination {
     /// Take responsibility for a check that refuses; repeat it for several.
     #[arg(long, value_name = "CODE")]
     accept: Vec<String>,
+    #[command(flatten)]
+    pacing: PacingArgs,
 }
 
 /// How a run behaves.
 #[derive(Debug, clap::Args)]
 struct RunArgs {
     /// Ask before each node.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "detach")]
     confirm_each: bool,
+    #[command(flatten)]
+    detach: Detach,
     /// Watch the cluster for this long after the last node, such as 10m.
     #[arg(long, value_name = "TIME")]
     watch: Option<String>,
@@ -97,9 +104,11 @@ struct Run {
     run: RunArgs,
 }
 
-/// Goes on with an upgrade that stopped half-way.
+/// Goes on with an upgrade that is paused, or stopped half-way.
 #[derive(Debug, clap::Args)]
 struct Resume {
+    #[command(flatten)]
+    window: IgnoreWindow,
     #[command(flatten)]
     run: RunArgs,
 }
@@ -118,8 +127,13 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     crate::cli::block_on(async {
         match args.action {
             Action::Plan(plan) => make_plan(plan, global).await,
-            Action::Run(Run { destination, run }) => upgrade(Some(destination), run, global).await,
-            Action::Resume(Resume { run }) => upgrade(None, run, global).await,
+            Action::Run(Run { run, .. }) | Action::Resume(Resume { run, .. }) if run.detach.is_due() => {
+                detach::start().await
+            }
+            Action::Run(Run { destination, run }) => {
+                upgrade(Some(destination), run, IgnoreWindow::default(), global).await
+            }
+            Action::Resume(Resume { run, window }) => upgrade(None, run, window, global).await,
             Action::Status(status) => show_status(status, global).await,
         }
     })
@@ -131,12 +145,15 @@ async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     if args.format == Format::Human {
         output::note_open(&upgrader.open_run().await);
     }
-    let plan = upgrader.plan(&args.destination.added_to(Options::default())).await?;
+    let options = args.destination.added_to(Options::default());
+    let plan = upgrader.plan(&options).await?;
+    let pacing = upgrader.pacing(&plan, &options.pacing).await?;
+    let verdict = plan.verdict().max(worst(&pacing));
     match args.format {
-        Format::Human => print(&human(&plan))?,
-        Format::Json => print_json(&PlanJson { plan: &plan, verdict: plan.verdict(), done: plan.is_done() })?,
+        Format::Human => print(&format!("{}{}", human(&plan), pacing::shown(&pacing, screen::of_stdout())))?,
+        Format::Json => print_json(&PlanJson { plan: &plan, verdict, done: plan.is_done(), pacing: &pacing })?,
     }
-    Ok(match plan.verdict() {
+    Ok(match verdict {
         Verdict::Passed | Verdict::Limited | Verdict::Warned => ExitCode::Done,
         Verdict::Failed => ExitCode::No,
         Verdict::Unseen => ExitCode::Unobservable,
@@ -150,10 +167,17 @@ struct PlanJson<'a> {
     #[serde(with = "VerdictWord")]
     verdict: Verdict,
     done: bool,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pacing: &'a [Finding],
 }
 
 /// Begins an upgrade to a destination, or resumes the open one.
-async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Global) -> Result<ExitCode, Failure> {
+async fn upgrade(
+    destination: Option<Destination>,
+    args: RunArgs,
+    window: IgnoreWindow,
+    global: &Global,
+) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
     let mut view = RunView::new(args.format, global);
     let ended = async {
@@ -163,12 +187,20 @@ async fn upgrade(destination: Option<Destination>, args: RunArgs, global: &Globa
         };
         let settings = global.settings_to_change(command, instead, &args.connection)?;
         global.recorder.announce("upgrade", &settings);
-        let options = args.options()?;
-        let upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
+        let options = Options { ignore_window: window.ignore_window, ..args.options()? };
+        let connector = global.connect(&settings).await?;
+        if destination.is_none()
+            && let Some(text) = release(window, &connector, &settings).await?
+        {
+            return Ok(text);
+        }
+        let upgrader = Upgrader::new(&settings, connector)?;
         match destination {
             Some(destination) => {
-                let agree =
-                    |plan: &UpgradePlan, cluster: &str| args.consent.get_for(&human(plan), cluster, "Begin this");
+                let agree = |plan: &UpgradePlan, findings: &[Finding], cluster: &str| {
+                    let page = format!("{}{}", human(plan), pacing::shown(findings, screen::of_stderr()));
+                    args.consent.get_for(&page, cluster, "Begin this")
+                };
                 upgrader.run(&destination.added_to(options), &mut view, agree).await
             }
             None => {
@@ -213,7 +245,13 @@ fn status_text(status: &serde_json::Value) -> String {
 
 impl Destination {
     fn added_to(self, options: Options) -> Options {
-        Options { to: self.to, rollback: self.rollback, accept: self.accept, ..options }
+        Options {
+            to: self.to,
+            rollback: self.rollback,
+            accept: self.accept,
+            pacing: self.pacing.over(options.pacing.clone()),
+            ..options
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 //! What a person sees and answers.
 
 pub(crate) mod consent;
+pub(crate) mod detach;
 pub(crate) mod live_view;
 pub(crate) mod output;
+pub(crate) mod prose;
 pub(crate) mod run_view;
 pub(crate) mod screen;

@@ -1,14 +1,17 @@
 //! Where the events of a run go: a picture or lines for people on stderr, or NDJSON on stdout.
 
-use super::live_view::Live;
-use super::output;
+use std::io::{ErrorKind, Write};
+
+use super::live_view::{self, Live};
+use super::{detach, output};
 use crate::cli::Global;
+use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::report::Style;
 use crate::report::run::{Line, answer, matters, ndjson, show};
-use crate::run::Ending;
+use crate::report::{self, Style};
+use crate::run::{Ending, Standing};
 
 /// How long a log without a picture says nothing about something that merely goes on. Seconds.
 const QUIET: f64 = 10.0;
@@ -43,6 +46,10 @@ pub(crate) struct RunView {
     seconds: Option<Seconds>,
     /// The tables whose rows it has compared.
     rows_compared: Vec<String>,
+    /// Which node holds which statement, where it has stopped half-way.
+    standing: Option<Standing>,
+    /// The terminal or pipe was closed.
+    is_closed: bool,
 }
 
 impl RunView {
@@ -64,6 +71,50 @@ impl RunView {
             printed,
             seconds,
             rows_compared,
+            standing: None,
+            is_closed: false,
+        }
+    }
+
+    /// Writes an event's text, and notes whether anybody is left to read it. Under `nohup` nobody has to be.
+    fn write(&mut self, mut stream: impl Write, text: &str) {
+        let written = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
+        let is_closed = |error: std::io::Error| {
+            error.kind() == ErrorKind::BrokenPipe || error.raw_os_error() == Some(nix::errno::Errno::EIO as i32)
+        };
+        self.is_closed |= written.is_err_and(is_closed) && !ignores_hangup();
+    }
+
+    /// An event for people: a line, unless the picture shows it.
+    fn show(&mut self, event: &Stamped) {
+        // The end has a table of where it stands.
+        match show(event, self.style).filter(|_| !self.quiet && !matches!(event.event, Event::Standing(_))) {
+            Some(Line::Log(text)) if self.live.is_some() && self.keeps(&event.event) => self.kept.push(text),
+            _ if self.live.is_some() => {}
+            // What goes on needs a line now and then, to show that it does.
+            Some(Line::Progress(_)) if event.at - self.printed < QUIET => {}
+            Some(Line::Log(text) | Line::Progress(text)) => {
+                self.printed = event.at;
+                live_view::clear();
+                self.write(anstream::stderr(), &format!("{}\n", report::page(&text)));
+            }
+            None => {}
+        }
+    }
+
+    /// With `--detach`: says which run has begun, and leaves the terminal.
+    fn detach(&mut self, run: &str) {
+        let Some(parent) = detach::parent() else { return };
+        self.clear();
+        if self.format == RunFormat::Human {
+            let _ = output::print(run);
+            if !self.quiet {
+                output::note("The run goes on in the background. `schema status --follow` shows it.");
+            }
+        }
+        match detach::leave(parent) {
+            Ok(()) => self.is_closed = false,
+            Err(error) => tracing::warn!("The run could not leave the terminal, and stays here: {error}."),
         }
     }
 
@@ -110,6 +161,7 @@ impl RunView {
                 ending,
                 self.seconds.as_ref(),
                 &self.rows_compared,
+                self.standing.as_ref(),
                 super::screen::of_stdout(),
             ));
         }
@@ -133,6 +185,10 @@ impl Listener for RunView {
     fn recorder(&self) -> Recorder {
         self.recorder.clone()
     }
+
+    fn is_gone(&self) -> bool {
+        self.is_closed
+    }
 }
 
 impl EventSink for RunView {
@@ -143,23 +199,15 @@ impl EventSink for RunView {
                 self.rows_compared.clone_from(rows_compared);
             }
             Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, .. } => self.seconds = Some(Seconds::default()),
+            Event::Standing(standing) => self.standing = Some(standing.clone()),
             _ => {}
         }
-        if self.format == RunFormat::Ndjson {
-            // A reader who has gone away misses the rest; the run goes on.
-            let _ = output::print_exactly(&ndjson(event));
-            return;
+        match self.format {
+            RunFormat::Ndjson => self.write(std::io::stdout().lock(), &ndjson(event)),
+            RunFormat::Human => self.show(event),
         }
-        match show(event, self.style).filter(|_| !self.quiet) {
-            Some(Line::Log(text)) if self.live.is_some() && self.keeps(&event.event) => self.kept.push(text),
-            _ if self.live.is_some() => {}
-            // What goes on needs a line now and then, to show that it does.
-            Some(Line::Progress(_)) if event.at - self.printed < QUIET => {}
-            Some(Line::Log(text) | Line::Progress(text)) => {
-                self.printed = event.at;
-                output::note(&text);
-            }
-            None => {}
+        if let Event::RunStarted { .. } = event.event {
+            self.detach(&event.run);
         }
     }
 }

@@ -6,16 +6,19 @@
 
 mod applied_files;
 mod nested_runs;
+mod requests;
 
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub(crate) use applied_files::Ledgers;
 pub(crate) use nested_runs::WITHIN;
+pub(crate) use requests::Heard;
 
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
@@ -82,7 +85,7 @@ pub enum Taken {
     /// It is this run's now, with this token.
     Ours(u64),
     /// Somebody holds it.
-    Held(LeaseRow),
+    Held(Box<LeaseRow>),
     /// Another process took and released it since the last read, so the runs must be read again.
     Moved,
 }
@@ -91,7 +94,7 @@ pub enum Taken {
 #[derive(Debug)]
 pub enum WriteError {
     /// Another run holds the lease now.
-    Lost(LeaseRow),
+    Lost(Box<LeaseRow>),
     /// No node took the write.
     Cluster(ClusterError),
 }
@@ -126,6 +129,7 @@ pub struct Journal {
     session: Option<Session>,
     /// An entry that goes into the transaction of the next write.
     held: String,
+    heard: watch::Sender<Heard>,
 }
 
 impl Journal {
@@ -139,6 +143,7 @@ impl Journal {
             unfit: None,
             session: None,
             held: String::new(),
+            heard: watch::Sender::default(),
         }
     }
 
@@ -346,7 +351,7 @@ impl Journal {
                 return Ok(Taken::Ours(lease.token));
             }
             if lease != *seen {
-                return Ok(if lease.run.is_some() { Taken::Held(lease) } else { Taken::Moved });
+                return Ok(if lease.run.is_some() { Taken::Held(Box::new(lease)) } else { Taken::Moved });
             }
             match self.transaction(&sql).await {
                 // The token and the run do not prove it: a rival that resumes the same run writes the same.
@@ -359,7 +364,7 @@ impl Journal {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Taken::Held(self.lease().await?))
+        Ok(Taken::Held(Box::new(self.lease().await?)))
     }
 
     /// The lease after a transaction whose outcome is not known: whoever gives up then may leave a run open that nobody began.
@@ -455,8 +460,11 @@ impl Journal {
         let mut last = None;
         for attempt in 0..RETRIES {
             match self.transaction(&statement).await {
-                Ok(row) if row.token == token => return Ok(()),
-                Ok(row) if row.token > token => return Err(WriteError::Lost(row)),
+                Ok(row) if row.token == token => {
+                    self.hear(row);
+                    return Ok(());
+                }
+                Ok(row) if row.token > token => return Err(WriteError::Lost(Box::new(row))),
                 // This node has not yet applied the transaction by which we took the lease.
                 Ok(_) => tokio::time::sleep(LAGGING).await,
                 Err(error) if is_conflict(&error) => last = Some(error),

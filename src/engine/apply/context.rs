@@ -11,6 +11,8 @@ use super::step::gtid::Reserved;
 use super::tool_request::ToolRequest;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::runtime::active_run::ActiveRun;
+use crate::engine::runtime::pacer::Pacer;
+use crate::engine::runtime::signals::Halt;
 use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
 use crate::plan::{Plan, PlannedStatement};
@@ -30,6 +32,8 @@ pub(crate) struct Context<'a> {
     pub(crate) session: SessionKeeper,
     pub(crate) watcher: Watcher,
     pub(crate) request: ToolRequest,
+    pub(crate) pacer: Pacer,
+    pub(crate) halt: Halt,
     /// The GTIDs for what runs node by node. They go into the journal.
     pub(crate) gtids: Option<Reserved>,
     pub(crate) seconds: Seconds,
@@ -41,8 +45,22 @@ pub(crate) struct Context<'a> {
 
 impl<'a> Context<'a> {
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, nodes: Nodes) -> Self {
-        let (session, watcher, request, seconds, last_ddl, measured) = Default::default();
-        Self { run, plan, pass: 0, nodes, session, watcher, request, gtids: None, seconds, last_ddl, measured }
+        let (session, watcher, request, pacer, halt, seconds, last_ddl, measured) = Default::default();
+        Self {
+            run,
+            plan,
+            pass: 0,
+            nodes,
+            session,
+            watcher,
+            request,
+            pacer,
+            halt,
+            gtids: None,
+            seconds,
+            last_ddl,
+            measured,
+        }
     }
 
     /// Reports an event, and keeps what it says of a statement's time.

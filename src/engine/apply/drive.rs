@@ -63,6 +63,10 @@ async fn carry_out(
         }
     }
     let state = machine.state().clone();
+    // If the run waits, the journal says exactly where it stands. Between chunks it has the intent of their action.
+    executor.cx.pacer.entry =
+        matches!(action, Action::Checkpoint(_)).then(|| body(&state, &executor.turns.out, executor.cx.gtids));
+    let (hangup, halt) = (executor.cx.pacer.hangup.clone(), executor.cx.halt.clone());
     let lost = executor.cx.run.writer.lost();
     let connector = executor.cx.run.connector.clone();
     let killer = executor.rsu.running();
@@ -76,8 +80,17 @@ async fn carry_out(
                 biased;
                 answer = &mut work => break answer,
                 text = &mut lost => return machine.step(Input::LeaseLost(text)),
+                cause = halt.asked() => {
+                    // It comes from a checkpoint, so nothing runs that would have to be ended.
+                    machine.step(Input::Interrupt(cause));
+                    break Answer::Cancelled;
+                }
                 () = signals.next() => {
-                    let asked = machine.step(Input::Interrupt);
+                    if signals.is_hangup() {
+                        hangup.note(signals.cause());
+                        continue;
+                    }
+                    let asked = machine.step(Input::Interrupt(signals.cause()));
                     if let [Effect::End(_)] = asked[..] {
                         return asked;
                     }

@@ -10,7 +10,7 @@ use super::method::{backfill, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{blockers, conversion_window, guards, preflight, write_watch};
+use super::step::{blockers, checkpoint, conversion_window, guards, preflight, write_watch};
 use crate::engine::runtime::signals::Stop;
 use crate::run::{Action, Answer, Direction, Extent, Goal, State};
 
@@ -31,6 +31,7 @@ impl<'a> Executor<'a> {
     pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         let Self { cx, turns, rsu, surveyor } = self;
         cx.pass = state.pass;
+        cx.pacer.meanwhile = state.meanwhile();
         if matches!(action, Action::Preflight { .. } | Action::Clear)
             && let Some(failure) = before_first_node(cx, state).await
         {
@@ -43,6 +44,10 @@ impl<'a> Executor<'a> {
                 cx.run.reporter.waiting(why);
                 sleep(Duration::from_millis(millis)).await;
                 Answer::Done
+            }
+            Action::Checkpoint(before) => {
+                write_watch::lower_ended(cx).await;
+                checkpoint::before_step(cx, state, before).await
             }
             Action::Preflight { node } => preflight::preflight(cx, node).await,
             Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::runtime::active_run::ActiveRun;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
+use super::runtime::pacer::Pacer;
 use super::runtime::pools;
 use super::{Listener, Signals};
 use crate::balancer::Fleet;
@@ -26,7 +27,8 @@ use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Method, NO_BALANCER, Plan};
 use crate::report::track::legs;
-use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, State};
+use crate::run::pacing::Pacing;
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, Standing, State};
 use context::Context;
 use executor::Executor;
 use nodes::Nodes;
@@ -83,9 +85,36 @@ pub async fn apply(
     apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
+/// The same with a window, holds or a throttle.
+///
+/// # Errors
+/// As [`apply`].
+pub async fn apply_paced(
+    plan: Plan,
+    pacing: Pacing,
+    connector: &Connector,
+    settings: &Settings,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    begin((plan, pacing), connector, settings, ToolRequest::default(), None, sink, signals).await
+}
+
 /// The same for a client. `around` is the run of the migration tool, which holds the lease.
 pub(super) async fn apply_for(
-    mut plan: Plan,
+    plan: Plan,
+    connector: &Connector,
+    settings: &Settings,
+    request: ToolRequest,
+    around: Option<&mut JournalWriter>,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    begin((plan, Pacing::default()), connector, settings, request, around, sink, signals).await
+}
+
+async fn begin(
+    (mut plan, pacing): (Plan, Pacing),
     connector: &Connector,
     settings: &Settings,
     request: ToolRequest,
@@ -104,7 +133,7 @@ pub(super) async fn apply_for(
     }
     tokio::select! {
         leave = pools::will_leave_the_writer(&plan, connector, &fleet, &aside) => leave?,
-        () = signals.next() => return Err(Failure::new(ExitCode::Undone, "Stopped at your request. Nothing was changed.")),
+        () = signals.next() => return Err(Failure::new(ExitCode::Undone, format!("{} Nothing was changed.", signals.cause()))),
     }
     let run_plan = RunPlan::of(&plan);
     let mut new = NewRun {
@@ -112,6 +141,8 @@ pub(super) async fn apply_for(
         title: plan.title(),
         plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
     };
+    pacing.store(&mut new.plan);
+    let pacer = Pacer::new(pacing)?;
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
     let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes, sender)?, around.is_some());
     let writer = match around {
@@ -129,7 +160,7 @@ pub(super) async fn apply_for(
     if is_part {
         run.reporter.recorder.is_part();
     }
-    let executor = Executor::new(Context { request, ..Context::new(run, &plan, nodes) });
+    let executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
     let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
     Ok(go(executor, machine, "apply", Vec::new(), signals).await)
 }
@@ -167,7 +198,9 @@ pub(super) async fn go(
     }
     let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
     cx.seconds.total += cx.seconds.verify_rows;
+    let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
     let summary = json!({
+        "standing": standing,
         "command": command,
         "outcome": ending.outcome,
         "text": ending.text,
@@ -182,6 +215,9 @@ pub(super) async fn go(
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));
+    }
+    if let Some(standing) = standing {
+        cx.report(Event::Standing(standing));
     }
     let finished = Event::RunFinished {
         outcome: ending.outcome,

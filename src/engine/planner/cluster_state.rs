@@ -10,7 +10,7 @@ use crate::engine::scratch::database;
 use crate::failure::Failure;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes, unseen_nodes};
 use crate::plan::writer::roll_order;
-use crate::plan::{Rates, Rolling, check};
+use crate::plan::{Rates, Rolling, WriteLoad, check};
 
 /// How long rates are watched. Short, because every plan waits for it; long enough to see a cluster that stands still.
 const SAMPLE: Duration = Duration::from_millis(40);
@@ -48,6 +48,8 @@ impl ClusterState {
             ),
         };
         reference(&nodes)?;
+        // Heavy writes make a turn longer. A quiet moment promises nothing, so it does not make it shorter.
+        let rates = Rates { catch_up: rates.catch_up.min(1.0 / WriteLoad::of(&nodes).share()), ..rates };
         Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
     }
 }

@@ -1,15 +1,20 @@
 //! Runs the checks of `plan::check` on what a plan has seen, and says what their findings mean for a command.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::cluster_state::{rolling, unseen};
-use crate::cluster::{ClusterError, Connector, Session};
+use crate::cluster::{ClusterError, Connector, Session, facts};
 use crate::config::Settings;
 use crate::engine::runtime::pt_osc;
 use crate::failure::Failure;
 use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen_nodes};
 use crate::plan::{Plan, Situation, build, check};
+
+/// How long writes are counted for the catch-up after a long turn. The sample of every plan is too short for that.
+const WRITES: Duration = Duration::from_secs(2);
 
 /// What the checks of a stage say.
 pub(super) async fn checked(
@@ -24,8 +29,13 @@ pub(super) async fn checked(
         true => Some(copying(connector, nodes, plan, sizes).await.map_err(unseen)?),
         false => None,
     };
+    let mut nodes = Cow::Borrowed(nodes);
+    if check::long_turn(plan).is_some() {
+        connector.waits_for("watching how much is written");
+        facts::watch_all(connector, nodes.to_mut(), WRITES).await;
+    }
     let balancers = settings.balancers.len();
-    let input = CheckInput { nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
+    let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
     Ok(check::run(stage, &input))
 }
 

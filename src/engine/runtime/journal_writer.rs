@@ -9,18 +9,19 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::open_run::{held, left};
 use super::recorder::Recorder;
 use crate::balancer::Permit;
-use crate::cluster::journal::{Journal, NewRun, RunRow, Taken, WriteError};
+use crate::cluster::journal::{Heard, Journal, NewRun, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::files::planned::PlannedFile;
+use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
 
 /// How often it is looked whether something is to be kept of the run.
@@ -43,6 +44,9 @@ pub struct JournalWriter {
     files: Vec<PlannedFile>,
     orders: mpsc::Sender<Order>,
     lost: watch::Receiver<Option<String>>,
+    heard: watch::Receiver<Heard>,
+    /// Has the requests read when the journal has nothing else to do.
+    look: Arc<Notify>,
 }
 
 enum Order {
@@ -82,6 +86,14 @@ enum Order {
         done: oneshot::Sender<Option<(String, u64)>>,
     },
     Beat {
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    Look {
+        done: oneshot::Sender<Result<(), WriteError>>,
+    },
+    SayWait {
+        wait: Option<Wait>,
+        hold: bool,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
     Record {
@@ -230,8 +242,9 @@ impl JournalWriter {
         let database = journal.database().to_owned();
         let (orders, inbox) = mpsc::channel(8);
         let (loss, lost) = watch::channel(None);
-        tokio::spawn(keep(journal, token, inbox, loss));
-        Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost }
+        let (heard, look) = (journal.requests(), Arc::default());
+        tokio::spawn(keep(journal, token, inbox, Arc::clone(&look), loss));
+        Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost, heard, look }
     }
 
     /// Begins a run within this one. The lease stays with this process from the one's beginning to the other's end.
@@ -251,6 +264,8 @@ impl JournalWriter {
             files: Vec::new(),
             orders: self.orders.clone(),
             lost: self.lost.clone(),
+            heard: self.heard.clone(),
+            look: Arc::clone(&self.look),
         })
     }
 
@@ -303,6 +318,29 @@ impl JournalWriter {
     /// the run's own statements must not find its CREATE TABLE running.
     pub(crate) async fn record(&self, recorder: Recorder) {
         self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
+    }
+
+    /// What other commands ask of this process, as of the last write or look.
+    pub(crate) fn requests(&self) -> Requests {
+        self.heard.borrow().1.clone()
+    }
+
+    /// Reads the requests now. Where that fails, those of before stand.
+    pub(crate) async fn look(&self) {
+        self.order(|done| Order::Look { done }).await;
+    }
+
+    /// The same without waiting.
+    pub(crate) fn look_soon(&self) {
+        self.look.notify_one();
+    }
+
+    /// Says why the run waits, or that it no longer does. With `hold` it is paused until `schema resume`.
+    ///
+    /// # Errors
+    /// See [`JournalError`].
+    pub(crate) async fn say_wait(&mut self, wait: Option<Wait>, hold: bool) -> Result<(), JournalError> {
+        self.ask(|done| Order::SayWait { wait, hold, done }).await
     }
 
     /// Writes go through any node but this one from now on.
@@ -414,7 +452,13 @@ impl JournalWriter {
 }
 
 /// The task that owns the journal's session.
-async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>, loss: watch::Sender<Option<String>>) {
+async fn keep(
+    mut journal: Journal,
+    token: u64,
+    mut inbox: mpsc::Receiver<Order>,
+    look: Arc<Notify>,
+    loss: watch::Sender<Option<String>>,
+) {
     let mut beats = interval_at(Instant::now() + BEAT, BEAT);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut parts = interval_at(Instant::now() + KEEP, KEEP);
@@ -453,6 +497,11 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 Some(Order::Beat { done }) => {
                     beats.reset();
                     (journal.beat(token).await, Some(done))
+                }
+                Some(Order::Look { done }) => (journal.look(token).await, Some(done)),
+                Some(Order::SayWait { wait, hold, done }) => {
+                    beats.reset();
+                    (journal.say_wait(token, wait.as_ref(), hold).await, Some(done))
                 }
                 Some(Order::Write { run, seq, step, body, done }) => {
                     beats.reset();
@@ -497,6 +546,11 @@ async fn keep(mut journal: Journal, token: u64, mut inbox: mpsc::Receiver<Order>
                 }
                 continue;
             }
+            () = look.notified() => match journal.look(token).await {
+                // The next beat reports it, and finds another node.
+                Err(WriteError::Cluster(_)) => continue,
+                seen => (seen, None),
+            },
         };
         if let (Err(WriteError::Lost(lease)), _) = &outcome {
             let _ = loss.send(Some(lost_to(lease)));

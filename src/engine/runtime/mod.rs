@@ -1,16 +1,19 @@
 //! What every kind of run stands on: lease and journal, events and notifications, signals, drains, and the state of nodes.
 
 pub(crate) mod active_run;
+pub(crate) mod control;
 pub(crate) mod drain;
 pub(crate) mod fingerprint;
 pub mod journal_writer;
 pub(crate) mod node_state;
 pub(crate) mod notify;
 pub(crate) mod open_run;
+pub(crate) mod pacer;
 pub(crate) mod pools;
 pub(crate) mod process_list;
 pub(crate) mod pt_osc;
 pub(crate) mod recorder;
+mod replicas;
 pub(crate) mod reporter;
 pub(crate) mod sampler;
 pub(crate) mod signals;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -13,7 +14,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::facts::TableName;
-use crate::run::{Life, OpenRun, Record, RunKind, RunState};
+use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
 
 /// How often a heartbeat is looked at.
 const LOOK: Duration = Duration::from_millis(500);
@@ -174,7 +175,10 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
         None => (None, Value::Null),
     };
     let title = title_of(&run);
+    let waits = if life == Life::Alive { journal.lease().await.ok().and_then(|lease| lease.waits) } else { None };
     Ok(OpenRun {
+        waits,
+        standing: recorded(&run, &body).map(|(plan, state)| Standing::of(&plan, &state)),
         guarded: guarded(&run, &body),
         out_of_service: out_of_service(&run, body),
         lease_held: life == Life::Alive,
@@ -187,6 +191,13 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
         started: run.started,
         last_step,
     })
+}
+
+/// The plan of a schema change, and its state by an entry of the journal.
+pub(super) fn recorded(run: &RunRow, body: &Value) -> Option<(RunPlan, State)> {
+    let plan = RunPlan::of(&Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)?);
+    let state = Record::deserialize(&body["state"]).ok()?.state(&plan);
+    Some((plan, state))
 }
 
 /// The tables with triggers of the run, by its last entry in the journal.

@@ -162,6 +162,11 @@ impl Recorder {
                 inner.notify(News::Finished, text);
             }
             Event::Waiting { text } => inner.waits(text.clone()),
+            Event::Paused { reason, text, .. } if reason == "hold" => {
+                inner.goes_on();
+                inner.board.needs_person = true;
+                inner.notify(News::Waiting, text);
+            }
             Event::DrainStarted { .. } => {
                 let text = inner.board.doing.clone();
                 inner.goes_on();

@@ -21,6 +21,11 @@ pub trait Listener: EventSink {
     fn recorder(&self) -> Recorder {
         Recorder::default()
     }
+
+    /// Whether the terminal or pipe that it writes to was closed, so that the run is to stop.
+    fn is_gone(&self) -> bool {
+        false
+    }
 }
 
 /// Reports the events of one run. Clones report to the same listeners.
@@ -57,6 +62,10 @@ impl<'a> Reporter<'a> {
             self.waiting = Some((why.to_owned(), Instant::now()));
             self.report(Event::Waiting { text: why.to_owned() });
         }
+    }
+
+    pub(crate) fn is_unheard(&self) -> bool {
+        self.sink.borrow().is_gone()
     }
 
     /// Seconds since the run began.

@@ -24,6 +24,7 @@ pub use forget::forget;
 use super::runtime::active_run::ActiveRun;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::{open_run, refuse_open};
+use super::runtime::pacer::{self, Pacer};
 use super::runtime::reporter::{Listener, report_without_run};
 use super::runtime::upgrade_record::{read_body, run_nodes};
 use crate::balancer::{Error, Fleet, FleetSaved};
@@ -33,8 +34,9 @@ use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::event::{Event, EventSink, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::check::{Verdict, faults, sentences};
+use crate::plan::check::{Finding, Verdict, faults, sentences};
 use crate::plan::facts::seen_nodes;
+use crate::run::pacing::{self, Pacing};
 use crate::run::{Direction, OpenRun, Outcome, RunKind, RunState};
 use crate::upgrade::{Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
 use hosts::Hosts;
@@ -56,6 +58,10 @@ pub struct Options {
     pub watch: Option<Duration>,
     /// `--gone-balancer`.
     pub gone: Vec<String>,
+    /// `--window`, `--hold-before` and `--max-replica-lag` of a run that begins.
+    pub pacing: Pacing,
+    /// `--ignore-window` of a run that goes on.
+    pub ignore_window: bool,
 }
 
 /// Asks the operator a question; `true` means yes. Must not block: the run holds its lease meanwhile.
@@ -87,6 +93,16 @@ impl<'a> Upgrader<'a> {
     pub async fn plan(&mut self, options: &Options) -> Result<UpgradePlan, Failure> {
         let survey = self.survey().await;
         self.plan_from(&survey, options)
+    }
+
+    /// Which node falls into which window, and whether the replicas can be asked.
+    ///
+    /// # Errors
+    /// When the window's time zone is unknown (exit 2).
+    pub(crate) async fn pacing(&self, plan: &UpgradePlan, pacing: &Pacing) -> Result<Vec<Finding>, Failure> {
+        let away = self.settings.upgrade.expected_away.as_secs_f64();
+        let steps: Vec<_> = plan.turns().iter().map(|turn| pacing::Step::upgrade_of(&turn.node, away)).collect();
+        pacer::findings(pacing, &steps, &self.connector).await
     }
 
     /// The run that is open, of whatever kind.
@@ -128,7 +144,7 @@ impl<'a> Upgrader<'a> {
         mut self,
         options: &Options,
         sink: &mut dyn Listener,
-        agree: impl FnOnce(&UpgradePlan, &str) -> Result<(), Failure>,
+        agree: impl FnOnce(&UpgradePlan, &[Finding], &str) -> Result<(), Failure>,
     ) -> Result<String, Failure> {
         let takes_back = |open: &OpenRun| options.rollback && open.kind == RunKind::Upgrade;
         refuse_open(&self.connector, self.settings, takes_back).await?;
@@ -140,7 +156,12 @@ impl<'a> Upgrader<'a> {
         if plan.is_done() {
             return Ok(format!("Every node already runs {}. Nothing was done.\n", plan.target));
         }
-        agree(&plan, &self.connector.cluster_name().await)?;
+        let findings = self.pacing(&plan, &options.pacing).await?;
+        if let Some(failure) = super::planner::failure(&findings) {
+            return Err(failure);
+        }
+        let pacer = Pacer::new(options.pacing.clone())?;
+        agree(&plan, &findings, &self.connector.cluster_name().await)?;
         let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
         let (writer, record) = if options.rollback && open {
             let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;
@@ -157,15 +178,16 @@ impl<'a> Upgrader<'a> {
         } else {
             self.balancers_of(&[], &options.gone)?;
             let verb = if options.rollback { "roll back" } else { "upgrade" };
-            let new = NewRun {
+            let mut new = NewRun {
                 kind: RunKind::Upgrade,
                 title: format!("{verb} {} nodes to {}", plan.turns().len(), plan.target),
                 plan: json!(plan),
             };
+            options.pacing.store(&mut new.plan);
             (JournalWriter::begin(&self.connector, self.settings, new).await?, Vec::new())
         };
-        let machine = Machine::new(plan.turns(), options.confirm.is_some());
-        self.drive(writer, plan, record, machine, options, sink).await
+        let machine = Machine::new(plan.turns(), true);
+        self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
 
     /// Goes on with the upgrade that stopped. `agree` gets what it is, and the cluster's name, before anything is changed.
@@ -192,6 +214,10 @@ impl<'a> Upgrader<'a> {
         if let Err(error) = self.balancers_of(&record, &options.gone) {
             return Err(writer.leave_open(&found.run, error).await);
         }
+        let pacer = match Pacer::stored(&found.run.plan, options.ignore_window) {
+            Ok(pacer) => pacer,
+            Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
+        };
         let plan = recorded.or_else(|| serde_json::from_value(found.run.plan).ok());
         let Some(plan) = plan else {
             return Err(Failure::new(
@@ -204,8 +230,8 @@ impl<'a> Upgrader<'a> {
         };
         let order: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
         let seen = runner::observed(&self.connector, &plan.target).await;
-        let machine = Machine::resume(plan.turns(), &order, &record, &seen, options.confirm.is_some());
-        self.drive(writer, plan, record, machine, options, sink).await
+        let machine = Machine::resume(plan.turns(), &order, &record, &seen, true);
+        self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
 
     /// Sees that this configuration has every balancer that a node of the run is out of, but those that exist no more.
@@ -223,7 +249,7 @@ impl<'a> Upgrader<'a> {
         writer: JournalWriter,
         plan: UpgradePlan,
         record: Vec<Entry>,
-        machine: Machine,
+        (machine, pacer): (Machine, Pacer),
         options: &Options,
         sink: &mut dyn Listener,
     ) -> Result<String, Failure> {
@@ -233,9 +259,9 @@ impl<'a> Upgrader<'a> {
             self.hosts.without_join_options();
         }
         let run = ActiveRun::new(&self.connector, self.fleet, writer, sink);
-        let runner = Runner::new(self.settings, &self.connector, &self.hosts, run, plan, record)?;
+        let runner = Runner::new(self.settings, &self.connector, &self.hosts, run, plan, record, pacer)?;
         let watch = options.watch.unwrap_or(Duration::from_secs(runner.plan.watch_seconds));
-        runner.drive(machine, watch, options.confirm.unwrap_or(|_| Box::pin(async { false }))).await
+        runner.drive(machine, watch, options.confirm).await
     }
 }
 

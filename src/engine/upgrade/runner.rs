@@ -17,12 +17,13 @@ use crate::config::Settings;
 use crate::engine::Signals;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::JournalError;
+use crate::engine::runtime::pacer::{Heeds, Pacer, Passage};
 use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::faults_of;
 use crate::plan::facts::{NodeObservation, Unseen};
 use crate::report::track::upgrade_legs;
-use crate::run::RunState;
+use crate::run::{RunState, pacing};
 use crate::upgrade::{
     Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target, UpgradePlan, compact,
     note,
@@ -56,6 +57,9 @@ pub(super) struct Runner<'a> {
     failed_at: Option<String>,
     /// Becomes 1 with the first signal and 2 with the second.
     pub(super) signals: watch::Receiver<u8>,
+    /// The last signal as the cause of a stop.
+    cause: watch::Receiver<String>,
+    pacer: Pacer,
     record: Vec<Entry>,
     /// By node and step, in seconds.
     seconds: BTreeMap<String, BTreeMap<&'static str, f64>>,
@@ -79,7 +83,9 @@ impl<'a> Runner<'a> {
         run: ActiveRun<'a>,
         plan: UpgradePlan,
         record: Vec<Entry>,
+        pacer: Pacer,
     ) -> Result<Self, Failure> {
+        let (signals, cause) = listen()?;
         Ok(Self {
             settings,
             connector,
@@ -92,7 +98,9 @@ impl<'a> Runner<'a> {
             held: None,
             touched: false,
             failed_at: None,
-            signals: listen()?,
+            signals,
+            cause,
+            pacer,
             run,
             record,
             seconds: BTreeMap::new(),
@@ -106,7 +114,7 @@ impl<'a> Runner<'a> {
         mut self,
         mut machine: Machine,
         watch: Duration,
-        confirm: Confirm,
+        confirm: Option<Confirm>,
     ) -> Result<String, Failure> {
         let upgrade = &self.settings.upgrade;
         let (away, settle) = (upgrade.expected_away.as_secs_f64(), upgrade.settle.as_secs_f64());
@@ -126,7 +134,7 @@ impl<'a> Runner<'a> {
             let done = match effect {
                 Effect::Finish(ending) => break Ok(ending),
                 Effect::Record(entry) => self.write(entry).await.map(|()| Event::Recorded).map_err(Broken::Journal),
-                Effect::Ask { node } => self.ask(&node, confirm).await,
+                Effect::Ask { node } => self.before_node(&mut machine, &node, confirm).await,
                 Effect::Perform { node, step } => self.interruptible(&mut machine, Some((node, step)), watch).await,
                 Effect::PutBack { node } => Ok(Event::Did(self.put_back(&node).await)),
                 Effect::Watch => self.interruptible(&mut machine, None, watch).await,
@@ -139,6 +147,44 @@ impl<'a> Runner<'a> {
         match ending {
             Ok(ending) => self.finish(ending).await,
             Err(broken) => Err(self.broken(broken, &machine).await),
+        }
+    }
+
+    /// Waits at the checkpoint before a node's turn, and then asks, where somebody wants to be asked.
+    async fn before_node(
+        &mut self,
+        machine: &mut Machine,
+        node: &str,
+        confirm: Option<Confirm>,
+    ) -> Result<Event, Broken> {
+        if machine.can_wait()
+            && let Passage::Stop(cause) = self.checkpoint(node).await?
+        {
+            machine.request_stop(&cause);
+            return Ok(Event::Answered(false));
+        }
+        match confirm {
+            Some(confirm) => self.ask(node, confirm).await,
+            None => Ok(Event::Answered(true)),
+        }
+    }
+
+    async fn checkpoint(&mut self, node: &str) -> Result<Passage, Broken> {
+        let step = pacing::Step::upgrade_of(node, self.settings.upgrade.expected_away.as_secs_f64());
+        self.run.writer.look().await;
+        if self.pacer.is_shut(&self.run, &step) {
+            // The next turn shortens them again.
+            self.restore_timers().await;
+        }
+        let is_first = self.plan.turns().first().is_none_or(|turn| turn.node == node);
+        self.pacer.meanwhile = if is_first { Vec::new() } else { vec!["Nodes run different versions."] };
+        let (mut signals, cause, lost) = (self.signals.clone(), self.cause.clone(), self.run.writer.lost());
+        let heeds = Heeds { schedule: true, lag: true, hangup: true };
+        tokio::select! {
+            biased;
+            Ok(_) = signals.wait_for(|heard| *heard > 0) => Ok(Passage::Stop(cause.borrow().clone())),
+            text = lost => Err(Broken::Journal(JournalError::Lost(text))),
+            passage = self.pacer.pass(&mut self.run, &step, heeds, async || ()) => Ok(passage),
         }
     }
 
@@ -164,7 +210,7 @@ impl<'a> Runner<'a> {
         watch: Duration,
     ) -> Result<Event, Broken> {
         let reporter = self.run.reporter.clone();
-        let mut signals = self.signals.clone();
+        let (mut signals, cause) = (self.signals.clone(), self.cause.clone());
         let lost = self.run.writer.lost();
         let mut heard = *signals.borrow_and_update();
         let work = async {
@@ -192,7 +238,7 @@ impl<'a> Runner<'a> {
             }
         };
         if heard > 0 {
-            machine.request_stop("You asked to stop.");
+            machine.request_stop(&cause.borrow());
         }
         Ok(Event::Did(result))
     }
@@ -524,15 +570,19 @@ pub(super) async fn observed(connector: &Connector, target: &Target) -> BTreeMap
     glance_all(connector).await.iter().map(|node| (node.node.clone(), see(node))).collect()
 }
 
-/// Counts the signals that ask to stop.
-fn listen() -> Result<watch::Receiver<u8>, Failure> {
+/// Counts the signals that ask to stop, and keeps the last one's cause.
+fn listen() -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
     let mut signals = Signals::listen()?;
-    let (count, receiver) = watch::channel(0_u8);
+    let ((count, counted), (cause, known)) = (watch::channel(0_u8), watch::channel(String::new()));
     tokio::spawn(async move {
         loop {
             signals.next().await;
-            count.send_modify(|count| *count = count.saturating_add(1));
+            // A terminal that closes may send two, and is nobody's second Ctrl-C.
+            if !(signals.is_hangup() && *count.borrow() > 0) {
+                cause.send_replace(signals.cause());
+                count.send_modify(|count| *count = count.saturating_add(1));
+            }
         }
     });
-    Ok(receiver)
+    Ok((counted, known))
 }

@@ -2,7 +2,7 @@
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::ddl::Algorithm;
-use crate::plan::size;
+use crate::plan::{Plan, size};
 
 pub(super) const CHECK: Check = Check {
     name: "disk",
@@ -14,11 +14,11 @@ pub(super) const CHECK: Check = Check {
 /// Bytes that a serving node has: InnoDB itself writes more in minutes.
 const LITTLE: u64 = 100_000_000;
 
-fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+/// Bytes that the statements may need.
+pub(super) fn needed(plan: &Plan) -> u64 {
     // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.
-    let largest = input
-        .plan
+    let largest = plan
         .statements
         .iter()
         .filter(|statement| {
@@ -28,10 +28,14 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         .filter_map(|statement| statement.estimate.bytes)
         .max()
         .unwrap_or(0);
-    if largest == 0 {
+    largest.saturating_mul(2)
+}
+
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let needed = needed(input.plan);
+    if needed == 0 {
         return;
     }
-    let needed = largest.saturating_mul(2);
     let mut hidden: Vec<&str> = Vec::new();
     for (name, facts) in input.seen() {
         match &facts.disk_free {

@@ -7,6 +7,7 @@ mod activity;
 mod balancer;
 mod binlog;
 mod blockers;
+mod catch_up;
 mod copy_table;
 mod copy_tool;
 mod desync;
@@ -33,6 +34,7 @@ mod versions;
 
 pub(crate) use balancer::NO_BALANCER;
 pub(crate) use binlog::NOT_IN_BINLOG;
+pub(crate) use catch_up::long_turn;
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
 pub(crate) use quorum::QUORUM;
@@ -248,6 +250,7 @@ const CHECKS: &[Check] = &[
     blockers::CHECK,
     activity::CHECK,
     disk::CHECK,
+    catch_up::CHECK,
     replicas::CHECK,
     rejoin::CHECK,
     privileges::CHECK,

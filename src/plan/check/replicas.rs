@@ -52,7 +52,7 @@ fn copied(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                      it may lag.",
                     replica.user, replica.host
                 ),
-                "Watch its lag; the copying tool does not wait for it.",
+                "With `--max-replica-lag` the copy waits for it.",
             );
         }
     }

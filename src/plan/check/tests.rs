@@ -490,3 +490,29 @@ fn a_roll_that_no_binary_log_would_get_needs_consent() {
     assert_eq!(verdict(NEW, &[]), Verdict::Unseen);
     assert_eq!(verdict(NEW, &[NOT_IN_BINLOG]), Verdict::Warned);
 }
+
+#[test]
+fn a_long_turn_needs_time_and_room_to_catch_up() {
+    let found = |write_sets: f64, free: u64, accepted: &[&str]| {
+        let mut nodes = ["n1", "n2", "n3"].map(healthy);
+        let facts = nodes[0].facts.as_mut().unwrap();
+        (facts.rates.replicated, facts.rates.replicated_bytes, facts.disk_free) =
+            (write_sets, write_sets * 500.0, Ok(free));
+        let mut plan = rolling_plan();
+        plan.passes = vec![crate::plan::Pass { method: Method::Rsu, statements: vec![plan.statements[0].index] }];
+        plan.statements[0].estimate.node_seconds = Some(3600.0);
+        plan.accepted = accepted.iter().map(|code| (*code).to_owned()).collect();
+        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+        let worst =
+            run(Stage::Plan, &input).into_iter().filter(|it| it.check == "catch-up").max_by_key(|it| it.verdict);
+        worst.map(|it| (it.verdict, it.saw)).unwrap()
+    };
+    let is = |found: (Verdict, String), verdict, words: &str| {
+        assert!(found.0 == verdict && found.1.contains(words), "{found:?}")
+    };
+    is(found(0.0, 1 << 40, &[]), Verdict::Passed, "soon");
+    is(found(2_000.0, 1 << 40, &[]), Verdict::Warned, "to catch up, and up to 10.7 GB of disk");
+    is(found(2_000.0, 5 << 30, &[]), Verdict::Failed, "Node n1 has");
+    is(found(30_000.0, 1 << 40, &[]), Verdict::Failed, "may never catch up");
+    is(found(30_000.0, 1 << 40, &["slow-catch-up"]), Verdict::Warned, "may never catch up");
+}

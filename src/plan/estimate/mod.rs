@@ -3,6 +3,7 @@
 //! The stall of a TOI statement is the time of the slowest node, because a node holds its commit monitor for the
 //! whole statement (measured on 10.11.19). A roll stalls no client; its price is time.
 
+pub(crate) mod catch_up;
 pub(crate) mod rates;
 pub(crate) mod round_trips;
 pub(crate) mod work;
@@ -192,7 +193,7 @@ pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy
     // A drain ends when the application's pools renew; a second is what ProxySQL and HAProxy needed with pools that
     // do. The policy's time-out bounds it.
     let drain = policy.drain_timeout.min(Duration::from_secs(1)).as_secs_f64();
-    let catch_up = ddl_seconds / (rates.catch_up - 1.0).max(0.5);
+    let catch_up = ddl_seconds / (rates.catch_up - 1.0).max(0.1);
     let nodes = nodes.max(1) as f64;
     // The run does not wait for the last node to settle.
     nodes * (drain + ddl_seconds + catch_up) + (nodes - 1.0) * policy.settle.as_secs_f64()

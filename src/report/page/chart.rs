@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::lanes::served;
 use super::{Facts, Sampled, escaped, total};
-use crate::report::track::Stage;
+use crate::report::track::{Activity, Stage};
 
 /// Units of a drawing's height and width.
 const HEIGHT: f64 = 100.0;
@@ -60,9 +60,21 @@ fn chart(facts: &Facts<'_>, html: &mut String, class: &str, (name, more): (&str,
     let _ = writeln!(
         html,
         "<div class=\"name top\">{name}<small>{more}</small></div><div class=\"chart {class}\"><span class=\"top\">{top}</span>\
-         <svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}, {more}; at most {top}\">{}{shapes}</svg></div>",
-        guides(facts)
+         <svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}, {more}; at most {top}\">{}{shapes}</svg>{}</div>",
+        guides(facts),
+        unmeasured(facts)
     );
+}
+
+/// Covers the times in which no process measured. An empty chart would look like an outage.
+fn unmeasured(facts: &Facts<'_>) -> String {
+    let stops = facts.rests.iter().filter(|rest| rest.activity == Activity::Stopped);
+    stops.fold(String::new(), |mut out, stop| {
+        let (left, width) = (facts.place(stop.from), facts.place(stop.to) - facts.place(stop.from));
+        let text = if width > 11.0 { "not measured" } else { "" };
+        let _ = write!(out, "<i class=\"rest-stopped\" style=\"left:{left:.2}%;width:{width:.2}%\">{text}</i>");
+        out
+    })
 }
 
 /// Where some node was being changed, behind the curves.

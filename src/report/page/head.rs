@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::lanes::Lane;
 use super::words::{self, Headline};
-use super::{Facts, escaped, prose, total};
+use super::{Facts, escaped, prose, rests, total};
 use crate::plan::seconds;
-use crate::report::track::{Note, Stage, Tone};
+use crate::report::track::{Activity, Note, Stage, Tone};
 
 impl Facts<'_> {
     /// From the beginning to the end, resting times of a run that was resumed included.
@@ -25,6 +25,12 @@ impl Facts<'_> {
         }
         let plan = self.plan.as_ref()?;
         plan.statements.iter().map(|statement| statement.estimate.total_seconds).sum()
+    }
+
+    fn stood_still(&self) -> String {
+        let cause = |activity| if activity == Activity::Stopped { "stopped" } else { rests::look(activity).1 };
+        let parts = self.rested().map(|(activity, time)| format!("{} {}", seconds(time), cause(activity)));
+        parts.collect::<Vec<_>>().join(", ")
     }
 
     pub(super) fn head(&self, word: &Headline, html: &mut String) {
@@ -44,6 +50,7 @@ impl Facts<'_> {
         let facts = [
             ("Ran by", story.holder.clone()),
             ("When", format!("{}{end} UTC", words::date_and_time(&story.started))),
+            ("Stood still", self.stood_still()),
             ("On", story.cluster.clone()),
             ("Run", story.run.clone()),
         ];

@@ -3,6 +3,7 @@
 mod chart;
 mod head;
 mod lanes;
+mod rests;
 mod words;
 
 use std::fmt::Write;
@@ -10,7 +11,7 @@ use std::fmt::Write;
 use serde_json::Value;
 
 use super::style::count;
-use super::track::{Chunk, Note, Point, Stage, Tone};
+use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
 use crate::run::{RunKind, RunState};
@@ -18,6 +19,7 @@ use crate::sql::without_secrets;
 use crate::upgrade::{Step, UpgradePlan};
 
 use lanes::{Lane, Span, lanes};
+use rests::Rest;
 pub(crate) use words::notes_of_steps;
 use words::{clock, verdict};
 
@@ -70,6 +72,7 @@ struct Facts<'a> {
     samples: Vec<Sampled<'a>>,
     nodes: Vec<String>,
     lanes: Vec<Lane>,
+    rests: Vec<Rest>,
     from: f64,
     to: f64,
 }
@@ -167,8 +170,11 @@ impl<'a> Facts<'a> {
         let to = notes.last().map_or(0.0, |note| note.at);
         let to = samples.last().map_or(to, |sample| to.max(sample.at + sample.point.1 as f64));
         let (from, to) = if from < to { (from, to) } else { (0.0, 0.0) };
-        let lanes = lanes(&notes, &nodes, to);
-        Self { story, plan, upgrade, notes, samples, nodes, lanes, from, to }
+        let (mut lanes, rests) = (lanes(&notes, &nodes, to), rests::rests(&story.chunks, to));
+        for rest in &rests {
+            lanes.iter_mut().for_each(|lane| rests::cut_out(rest, lane));
+        }
+        Self { story, plan, upgrade, notes, samples, nodes, lanes, rests, from, to }
     }
 
     /// Where something is on the axis of time, in per cent.
@@ -190,7 +196,12 @@ impl<'a> Facts<'a> {
                 let _ = write!(html, "<span><i class=\"{}\"></i>{}</span>", class(stage), stage.words());
             }
         }
+        for (activity, _) in self.rested() {
+            let (class, words) = rests::look(activity);
+            let _ = write!(html, "<span><i class=\"{class}\"></i>{words}</span>");
+        }
         html.push_str("</div>\n<div class=\"plot\">\n");
+        self.lane_of_the_run(html);
         for lane in &self.lanes {
             self.lane(lane, html);
         }
@@ -202,6 +213,33 @@ impl<'a> Facts<'a> {
             let _ = write!(html, "<span style=\"left:{:.2}%\">{text}</span>", self.place(self.from + at));
         }
         html.push_str("</div>\n</div>\n</section>\n");
+    }
+
+    /// For how many seconds the run rested, by cause.
+    fn rested(&self) -> impl Iterator<Item = (Activity, f64)> {
+        let all = |activity| {
+            self.rests.iter().filter(|rest| rest.activity == activity).map(|rest| rest.to - rest.from).sum::<f64>()
+        };
+        let causes = [Activity::Stopped, Activity::Paused, Activity::OutsideWindow];
+        causes.map(|activity| (activity, all(activity))).into_iter().filter(|(_, time)| *time > 0.0)
+    }
+
+    fn lane_of_the_run(&self, html: &mut String) {
+        if self.rests.is_empty() {
+            return;
+        }
+        html.push_str("<div class=\"name\">The run</div><div class=\"lane run\">");
+        for Rest { activity, from, to } in &self.rests {
+            let (left, width) = (self.place(*from), self.place(*to) - self.place(*from));
+            let (class, words) = rests::look(*activity);
+            let title = format!("{words}: {}", seconds(to - from));
+            let text = if width > 22.0 { title.as_str() } else { "" };
+            let _ = write!(
+                html,
+                "<i class=\"{class}\" style=\"left:{left:.2}%;width:{width:.2}%\" title=\"{title}\">{text}</i>"
+            );
+        }
+        html.push_str("</div>\n");
     }
 
     fn lane(&self, lane: &Lane, html: &mut String) {

@@ -5,12 +5,13 @@ use std::fmt::Write;
 use jiff::civil::DateTime;
 use serde_json::Value;
 
-use crate::report::{Style, table};
+use crate::report::Style;
+use crate::report::grid::Grid;
 
 /// Runs as `history --format json` has them, newest first.
 pub fn history(runs: &[Value], style: Style) -> String {
     let mut page = String::new();
-    let mut overview = table(style, ["run", "began (UTC)", "what", "outcome", "predicted", "took"]);
+    let mut overview = Grid::new(["run", "began (UTC)", "what", "outcome", "predicted", "took"]).with_prose(2);
     for run in runs {
         overview.add_row([
             word(&run["run"]),
@@ -21,7 +22,7 @@ pub fn history(runs: &[Value], style: Style) -> String {
             seconds(&took(run)),
         ]);
     }
-    let _ = writeln!(page, "{overview}");
+    page.push_str(&overview.render(style));
     if let [run] = runs {
         for statement in run["statements"].as_array().into_iter().flatten() {
             let took: Vec<String> = statement["measured"].as_array().into_iter().flatten().map(on_node).collect();

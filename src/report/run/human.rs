@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::event::{Event, Seconds, Stamped, UpgradeEvent};
 use crate::report::{Style, page};
-use crate::run::{Direction, Ending, Outcome};
+use crate::run::{Direction, Ending, Outcome, Standing};
 
 /// A line for the log, or one that is replaced by the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,6 +98,9 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::ComparingRows { text, .. } => progress(text.clone()),
         Event::RowsCompared { text, .. } => log(text.clone()),
         Event::Waiting { text } => log(style.warn(&format!("Waiting. {text}"))),
+        Event::Paused { text, .. } => log(style.warn(text)),
+        Event::Resumed { seconds } => log(format!("going on after {}", crate::plan::seconds(*seconds))),
+        Event::Standing(standing) => progress(standing.words()),
         // The end has a page of its own, and the plan has shown the checks.
         Event::RunFinished { .. }
         | Event::Upgrade {
@@ -131,6 +134,8 @@ pub(crate) fn matters(event: &Event) -> bool {
             | Event::Admitted { .. }
             | Event::Retry { .. }
             | Event::Waiting { .. }
+            | Event::Paused { .. }
+            | Event::Resumed { .. }
             | Event::Hint { .. }
             | Event::Upgrade {
                 event: UpgradeEvent::Joined { .. }
@@ -176,7 +181,13 @@ pub(crate) fn compared(rows: &[String]) -> String {
 }
 
 /// The last word of a run, for stdout. `rows` are the tables whose rows were compared.
-pub fn answer(ending: &Ending, seconds: Option<&Seconds>, rows: &[String], style: Style) -> String {
+pub fn answer(
+    ending: &Ending,
+    seconds: Option<&Seconds>,
+    rows: &[String],
+    standing: Option<&Standing>,
+    style: Style,
+) -> String {
     let mut page = String::new();
     let headline = headline(ending.outcome, !ending.left.is_empty());
     let headline = match ending.outcome {
@@ -188,9 +199,12 @@ pub fn answer(ending: &Ending, seconds: Option<&Seconds>, rows: &[String], style
     if !ending.text.is_empty() {
         let _ = writeln!(page, "  {}", ending.text);
     }
-    for left in &ending.left {
+    // The table says the same.
+    let in_words = standing.map(Standing::words);
+    for left in ending.left.iter().filter(|left| Some(*left) != in_words.as_ref()) {
         let _ = writeln!(page, "  Left: {left}");
     }
+    page.extend(standing.map(|standing| super::standing::standing(standing, style)));
     if let Some(seconds) = seconds
         && ending.outcome == Outcome::Done
     {
@@ -201,6 +215,7 @@ pub fn answer(ending: &Ending, seconds: Option<&Seconds>, rows: &[String], style
             ("catching up", seconds.catch_up),
             ("settling", seconds.settle),
             ("comparing rows", seconds.verify_rows),
+            ("paused", seconds.paused),
         ];
         let parts: Vec<String> =
             parts.iter().filter(|(_, time)| *time >= 0.01).map(|(name, time)| format!("{name} {time:.2} s")).collect();

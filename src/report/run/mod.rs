@@ -5,6 +5,7 @@ mod human;
 mod ndjson;
 mod open;
 mod remaining;
+mod standing;
 
 pub use history::history;
 pub use human::{Line, answer, show, words};
@@ -12,3 +13,4 @@ pub(crate) use human::{compared, headline, matters, next_step, one_line};
 pub use ndjson::ndjson;
 pub use open::open;
 pub(crate) use remaining::remaining;
+pub(crate) use standing::standing;

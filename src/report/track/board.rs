@@ -73,6 +73,9 @@ pub struct Board {
     /// It has waited for so long that a person may have to see to it.
     #[serde(default)]
     pub needs_person: bool,
+    /// Since when it waits for `schema resume` or for its window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused: Option<f64>,
     /// Its parts in time.
     pub legs: Vec<Leg>,
     /// The cluster's last seconds, newest last.
@@ -115,10 +118,10 @@ impl Board {
         self.legs = legs;
     }
 
-    /// How many seconds are left, as far as is known: not while a node has failed.
+    /// How many seconds are left, as far as is known: not while a node has failed, or the run is paused.
     pub fn left(&self, now: f64) -> Option<f64> {
         let failed = self.nodes.iter().any(|row| row.stage == Stage::Failed);
-        if self.end.is_some() || failed { None } else { self.times(now).map(|(left, _)| left) }
+        if self.end.is_some() || failed || self.paused.is_some() { None } else { self.times(now).map(|(left, _)| left) }
     }
 
     /// How much is done, 0 to 1: the time that the work will have taken, without that in which the run only waits.
@@ -126,7 +129,7 @@ impl Board {
         match &self.end {
             Some(end) if ["done", "rolled_back"].contains(&end.outcome.as_str()) => Some(1.0),
             end => {
-                let (left, all) = self.times(if end.is_some() { self.heard } else { now })?;
+                let (left, all) = self.times(self.paused.unwrap_or(if end.is_some() { self.heard } else { now }))?;
                 Some((1.0 - left / all.max(0.001)).clamp(0.0, 0.99))
             }
         }
@@ -306,6 +309,19 @@ impl Board {
                 }
             }
             Event::Waiting { text } => self.doing.clone_from(text),
+            Event::Paused { text, .. } => {
+                self.paused.get_or_insert(at);
+                self.doing.clone_from(text);
+                self.end_settling();
+            }
+            Event::Resumed { .. } => {
+                // The time of a pause says nothing about how long the work takes.
+                let paused = at - self.paused.take().unwrap_or(at);
+                let open = self.legs.iter_mut().filter(|leg| leg.ended.is_none());
+                open.filter_map(|leg| leg.began.as_mut()).for_each(|began| *began += paused);
+                self.nodes.iter_mut().for_each(|row| row.since += paused);
+                self.doing = "going on".to_owned();
+            }
             Event::RunFinished { outcome, exit_code, text, .. } => {
                 self.finish(outcome.word(), *exit_code, text);
             }
@@ -335,6 +351,10 @@ impl Board {
         self.end = Some(End { outcome: outcome.to_owned(), exit_code, text: text.to_owned() });
         self.doing.clear();
         self.needs_person = false;
+        self.end_settling();
+    }
+
+    fn end_settling(&mut self) {
         for row in &mut self.nodes {
             if row.stage == Stage::Settling {
                 *row = Row { node: row.node.clone(), since: row.since, done: row.done, ..Row::default() };

@@ -108,6 +108,20 @@ fn waits_in(step: Step, node: &str) -> String {
     }
 }
 
+/// What the run as a whole does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Activity {
+    /// It works.
+    Working,
+    /// It waits for `schema resume`.
+    Paused,
+    /// It waits for its window.
+    OutsideWindow,
+    /// No process works on it.
+    Stopped,
+}
+
 /// How a note is to be taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -132,6 +146,9 @@ pub struct Note {
     /// What the node is at from now on; all nodes where none is named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<Stage>,
+    /// What the run does from now on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activity: Option<Activity>,
     /// How it is to be taken.
     #[serde(default, skip_serializing_if = "is_plain")]
     pub tone: Tone,
@@ -186,7 +203,20 @@ pub fn note(event: &Stamped, at: f64) -> Option<Note> {
         Event::Upgrade { event: UpgradeEvent::BadLine { .. }, .. } => Tone::Warn,
         _ => Tone::Plain,
     };
-    (stage.is_some() || !text.is_empty()).then(|| Note { at, node: node.map(str::to_owned), stage, tone, text })
+    let activity = match &event.event {
+        Event::Paused { until: Some(_), .. } => Some(Activity::OutsideWindow),
+        Event::Paused { .. } => Some(Activity::Paused),
+        Event::Resumed { .. } => Some(Activity::Working),
+        _ => None,
+    };
+    (stage.is_some() || !text.is_empty()).then(|| Note {
+        at,
+        node: node.map(str::to_owned),
+        stage,
+        activity,
+        tone,
+        text,
+    })
 }
 
 /// The node that an event is about, and what it is at from then on.

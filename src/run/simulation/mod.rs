@@ -10,6 +10,7 @@ use crate::plan::Method;
 
 mod outages;
 mod runs;
+mod waits;
 
 /// The node that takes the clients' writes.
 const WRITER: usize = 2;
@@ -89,6 +90,8 @@ struct Cluster {
     pool: usize,
     /// No balancer shows a drain.
     forgetful: bool,
+    /// People and the clock, where a run may have to wait.
+    desk: Option<waits::Desk>,
 }
 
 /// What goes wrong with one action.
@@ -188,6 +191,7 @@ impl Cluster {
             passed_preflight: None,
             pool: WRITER,
             forgetful: false,
+            desk: None,
         }
     }
 
@@ -357,7 +361,7 @@ impl Cluster {
                 self.later();
                 answer
             }
-            Action::Pause { .. } | Action::Settle { .. } | Action::Clear => Answer::Done,
+            Action::Pause { .. } | Action::Checkpoint(_) | Action::Settle { .. } | Action::Clear => Answer::Done,
             Action::OpenWindow => {
                 for node in self.nodes.iter_mut().filter(|node| node.away == 0) {
                     (node.conversions, node.restarted) = ("ALL_LOSSY", false);
@@ -553,6 +557,14 @@ fn process(
             let Some(Effect::End(ending)) = effects.pop() else { panic!("neither an action nor an end: {effects:?}") };
             return Exit::Ended(ending);
         };
+        if let Action::Checkpoint(before) = command.action {
+            let Some(answer) = waits::checkpoint(machine, cluster, before, journal) else { return Exit::Died };
+            effects = machine.step(Input::Answer(command.id, answer));
+            continue;
+        }
+        if let Some(desk) = &mut cluster.desk {
+            desk.sees(&command.action, machine.state());
+        }
         if command.action.changes() {
             *journal = journalled(machine);
         }
@@ -570,7 +582,7 @@ fn process(
         }
         let mut cancelled = false;
         if luck == Luck::Interrupt {
-            let asked = machine.step(Input::Interrupt);
+            let asked = machine.step(Input::Interrupt("Stopped.".into()));
             assert!(asked.iter().all(|effect| matches!(effect, Effect::Cancel(id) if *id == command.id)));
             cancelled = !asked.is_empty();
         }

@@ -337,6 +337,11 @@ impl Machine {
         self.nodes.get(self.at).map(|turn| (turn.node.as_str(), self.step))
     }
 
+    /// Whether the node whose turn comes serves as it always has, so that the run can wait before it.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.step == Step::Check && !self.may_be_out()
+    }
+
     /// How the run begins.
     pub(crate) fn begin(&mut self) -> Effect {
         self.next_node()
@@ -347,7 +352,8 @@ impl Machine {
         match (self.phase, event) {
             (Phase::Asking, Event::Answered(true)) => self.intend(),
             (Phase::Asking, Event::Answered(false)) => {
-                self.finish_before_node("You stopped before this node.".to_owned())
+                let reason = self.stop.take().unwrap_or_else(|| "You stopped before this node.".to_owned());
+                self.finish_before_node(reason)
             }
             (Phase::Intending, Event::Recorded) => {
                 self.phase = Phase::Doing;

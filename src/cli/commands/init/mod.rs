@@ -13,6 +13,7 @@ use super::status;
 use crate::balancer::{self, Recognised};
 use crate::cli::settings::look_only;
 use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names};
@@ -198,7 +199,7 @@ async fn found(
     );
     whole(args, &seen, at)?;
     let servers = servers(&seen);
-    output::print(&overview(connector, &seen, &balancers, &notes))?;
+    print_folded(&overview(connector, &seen, &balancers, &notes))?;
     let folder = output::folder_of(&at.file);
     let logins = Logins { folder, host: &args.account_host };
     let created =
@@ -212,7 +213,7 @@ async fn found(
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
     // ProxySQL and MaxScale move their connections themselves.
     if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| one.kind == "haproxy")) {
-        output::print(&format!(
+        print_folded(&format!(
             "Found connections that are in use and stay: {}. They would not leave a node that is drained, so \
              move_pools = true is proposed.",
             printable(&pooled)
@@ -261,7 +262,7 @@ async fn found(
     obstacles.extend(status.obstacles());
     let page = report::status::human(&status, style);
     let table = largest(&connector).await.unwrap_or_else(|| "db.table".to_owned());
-    output::print(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
+    print_folded(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
     Ok(if status.is_complete() { ExitCode::Done } else { ExitCode::Unobservable })
 }
 

@@ -17,7 +17,7 @@ use crate::ddl::model::{Settings, Table};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::engine::apply::step::{binlog, triggers};
+use crate::engine::apply::step::{binlog, checkpoint, triggers};
 use crate::engine::runtime::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::runtime::pt_osc::process::{Output, Tool};
 use crate::engine::runtime::pt_osc::tool_version;
@@ -235,6 +235,10 @@ async fn run_tool(
                     cx.report(Event::DdlProgress { node: name.clone(), statement, state, stage: [1, 1], percent, seconds });
                 }
                 Some(Output::Pauses(text)) => cx.run.reporter.waiting(&text),
+                Some(Output::Checkpoint(process)) => {
+                    checkpoint::between_chunks(cx, None).await;
+                    tool.go_on(process);
+                }
                 Some(Output::Line(_)) => {}
             },
             () = sleep_until(look), if !registered => {

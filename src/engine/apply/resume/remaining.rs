@@ -4,7 +4,8 @@ use super::lost_members::LostMembers;
 use super::stored_run::StoredRun;
 use crate::cluster::Connector;
 use crate::config::Settings;
-use crate::engine::runtime::journal_writer::JournalWriter;
+use crate::engine::runtime::control::Control;
+use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
 use crate::failure::Failure;
 use crate::plan::{DATA_LOSS, Plan, PlannedStatement};
@@ -36,16 +37,28 @@ pub struct Remaining {
 /// Looks what `resume` or `abort` would do. Changes nothing. `None` when no run is open.
 ///
 /// # Errors
-/// When the run's process lives (exit 3), or the journal cannot be read (exit 4, 7).
+/// When the run's process is at work (exit 3), or the journal cannot be read (exit 4, 7).
 pub(crate) async fn remaining(
     way: Way,
     gone: &LostMembers,
     connector: &Connector,
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
-    // One that lives, or is of another kind, is what the person has to hear first.
-    refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
-    let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else { return Ok(None) };
+    let found = match if way == Way::Back { waiting(connector, settings).await? } else { None } {
+        // It is only stopped.
+        Some(found) if found.run.kind != RunKind::Apply => {
+            return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
+        }
+        Some(found) => found,
+        None => {
+            // One that lives, or is of another kind, is what the person has to hear first.
+            refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
+            let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
+                return Ok(None);
+            };
+            found
+        }
+    };
     if let Some(failure) = found.has_lost_its_steps() {
         return Err(failure);
     }
@@ -56,6 +69,14 @@ pub(crate) async fn remaining(
     let mut left = of(way, &plan, &state);
     left.run = found.run.id;
     Ok(Some(left))
+}
+
+/// The run whose process waits at a checkpoint. `abort` has it stop there.
+async fn waiting(connector: &Connector, settings: &Settings) -> Result<Option<FoundRun>, Failure> {
+    let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
+    let found = control.waiting().await?;
+    control.close().await;
+    Ok(found)
 }
 
 /// What is left of a plan in that state.

@@ -20,6 +20,7 @@ use crate::engine::apply::{drive, go, session, usable};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
+use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
@@ -40,6 +41,33 @@ pub async fn take_over(
     sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Option<Ending>, Failure> {
+    take_over_as(Takeover { way, gone, agreed, ignore_window: false }, connector, settings, sink, signals).await
+}
+
+/// How a run is taken over.
+#[derive(Clone, Copy, Debug)]
+pub struct Takeover<'a> {
+    /// Forward or back.
+    pub way: Way,
+    /// What went away for good.
+    pub gone: &'a LostMembers,
+    /// The run that a person was asked about, where one was.
+    pub agreed: Option<&'a str>,
+    /// The run's window no longer counts. Its holds do.
+    pub ignore_window: bool,
+}
+
+/// [`take_over`] with all its options.
+///
+/// # Errors
+/// When it cannot begin; nothing was changed then.
+pub async fn take_over_as(
+    Takeover { way, gone, agreed, ignore_window }: Takeover<'_>,
+    connector: &Connector,
+    settings: &Settings,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Option<Ending>, Failure> {
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         // One of another kind has a command of its own.
         refuse_open(connector, settings, |_| false).await?;
@@ -55,6 +83,10 @@ pub async fn take_over(
     };
     let PickedUp { left, fleet, lost } = match picked_up {
         Ok(picked_up) => picked_up,
+        Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
+    };
+    let pacer = match Pacer::stored(&found.run.plan, ignore_window || way == Way::Back) {
+        Ok(pacer) => pacer,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
     if !gone.nodes.is_empty()
@@ -81,7 +113,7 @@ pub async fn take_over(
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
     let measured = found.run.summary["measured"].as_array().cloned().unwrap_or_default();
-    let mut executor = Executor::new(Context { measured, gtids, ..Context::new(run, &plan, nodes) });
+    let mut executor = Executor::new(Context { measured, gtids, pacer, ..Context::new(run, &plan, nodes) });
     executor.turns.out = rotation;
     if plan.rolls() && found.last.as_ref().is_some_and(|(_, _, body)| body.get("gtids").is_none()) {
         executor.cx.hint(

@@ -71,6 +71,11 @@ impl Fence {
         }
     }
 
+    /// Whether any lock is held.
+    pub(crate) fn is_up(&self) -> bool {
+        self.holders.iter().any(|holder| !holder.held.is_empty())
+    }
+
     /// The sessions, by node and thread.
     pub(crate) fn threads(&self) -> impl Iterator<Item = (String, u64)> {
         let sessions = self.holders.iter().filter_map(|holder| holder.session.as_ref());

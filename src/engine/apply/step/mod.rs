@@ -2,6 +2,7 @@
 
 pub(crate) mod binlog;
 pub(crate) mod blockers;
+pub(crate) mod checkpoint;
 pub(crate) mod conversion_window;
 pub(crate) mod drift;
 pub(crate) mod fence;

@@ -136,6 +136,15 @@ pub(crate) async fn lower(cx: &mut Context<'_>) {
     }
 }
 
+/// Before a pass: lets clients write again where a watch has ended with an earlier one, and no other needs its fence.
+pub(crate) async fn lower_ended(cx: &mut Context<'_>) {
+    let (plan, (passed, last)) = (cx.plan, bounds(cx));
+    let is_needed = |name: &str| all(plan).any(|(until, it)| it.name == name && it.from <= last && until > passed);
+    for (_, watch) in all(plan).filter(|(until, it)| *until <= passed && !is_needed(&it.name)) {
+        cx.watcher.fence.lower(&watch.name).await;
+    }
+}
+
 /// Removes the triggers of the watches that end at this statement or before it.
 async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError> {
     // Two locks of one table have the same triggers.

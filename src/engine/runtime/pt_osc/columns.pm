@@ -6,10 +6,12 @@ package pt_online_schema_change_plugin;
 
 use strict;
 use warnings;
+use POSIX ();
+use Time::HiRes ();
 
 sub new {
     my ($class, %args) = @_;
-    return bless { cxn => $args{cxn}, quoter => $args{Quoter} }, $class;
+    return bless { cxn => $args{cxn}, aux_cxn => $args{aux_cxn}, quoter => $args{Quoter} }, $class;
 }
 
 sub init {
@@ -21,6 +23,7 @@ sub init {
     %{ $args{renamed_cols} } = map { $_ => $_ } @copied;
     $self->{table} = $args{orig_tbl};
     keep_chunks_of(100);
+    stop_at_checkpoints(grep { defined } @$self{qw(cxn aux_cxn)});
     return;
 }
 
@@ -32,6 +35,31 @@ sub keep_chunks_of {
     *WeightedAvgRate::update = sub {
         my $rows = $by_time->(@_);
         return $rows < $least ? $least : $rows;
+    };
+    return;
+}
+
+# Five times a second the tool stops between two chunks, says so, and waits for SIGUSR1. So the run can pause and throttle it.
+sub stop_at_checkpoints {
+    my (@sessions) = @_;
+    my $next_chunk = NibbleIterator->can('_next_boundaries') or return;
+    my ($parent, $passed, $may_go) = (getppid(), Time::HiRes::time(), 0);
+    $SIG{USR1} = sub { $may_go = 1 };
+    no warnings qw(once redefine);
+    *NibbleIterator::_next_boundaries = sub {
+        if (abs(Time::HiRes::time() - $passed) > 0.2) {
+            local $| = 1;
+            $may_go = 0;
+            print "At a checkpoint: $$\n";
+            for (my $round = 1; !$may_go; $round++) {
+                Time::HiRes::sleep(0.02);
+                POSIX::_exit(1) if getppid() != $parent;
+                # A session that idles for hours would be ended.
+                $_->dbh->ping for $round % 1500 ? () : @sessions;
+            }
+            $passed = Time::HiRes::time();
+        }
+        return $next_chunk->(@_);
     };
     return;
 }

@@ -6,6 +6,8 @@ use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{Pid, getpgid};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
@@ -48,6 +50,8 @@ pub(crate) enum Output {
     Copied(f64),
     /// It waits, and why: the same words for as long as it is the same reason.
     Pauses(String),
+    /// It stands between two chunks until [`Tool::go_on`] is called for this process.
+    Checkpoint(i32),
     /// Anything else.
     Line(String),
 }
@@ -110,6 +114,14 @@ impl Tool {
         self.login.set_len(0)
     }
 
+    /// Lets it copy on after a checkpoint. The tool may be started by a script, so its process need not be the child.
+    pub(crate) fn go_on(&self, process: i32) {
+        let (process, group) = (Pid::from_raw(process), self.child.id().map(|id| Pid::from_raw(id.cast_signed())));
+        if group.is_some() && getpgid(Some(process)).ok() == group {
+            let _ = kill(process, Signal::SIGUSR1);
+        }
+    }
+
     /// The next thing that it says; `None` when it says nothing more.
     pub(crate) async fn next(&mut self) -> Option<Output> {
         let line = self.lines.recv().await?;
@@ -140,6 +152,9 @@ impl Tool {
 }
 
 fn said(line: &str) -> Output {
+    if let Some(process) = line.strip_prefix("At a checkpoint: ").and_then(|id| id.parse().ok()).filter(|id| *id > 0) {
+        return Output::Checkpoint(process);
+    }
     // Copying `app`.`t`:  60% 00:07 remain
     let percent = line
         .strip_prefix("Copying ")

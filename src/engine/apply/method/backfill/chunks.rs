@@ -13,6 +13,7 @@ use crate::dml::{Chunks, Verb, assigned_by_trigger, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
+use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::event::Event;
 use crate::plan::PlannedStatement;
 
@@ -138,6 +139,9 @@ pub(super) async fn run(
         // The next part begins two round trips from now.
         sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
         wait_for_room(&mut cx.nodes, &mut looked).await;
+        if !done {
+            between_chunks(cx, Some(&mut open.session)).await;
+        }
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;
     Ok(count)

@@ -12,6 +12,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
+use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::engine::planner::looks_at_few;
 use crate::plan::{PlannedStatement, Sweep};
 
@@ -103,6 +104,7 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
                 sleep(rest(took)).await;
             }
             wait_for_room(&mut cx.nodes, &mut looked).await;
+            between_chunks(cx, Some(session)).await;
         }
         // Hardly a row comes while one part runs.
         if count <= 1 {

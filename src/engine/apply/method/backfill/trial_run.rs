@@ -10,6 +10,7 @@ use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
+use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::engine::scratch::database::server_only;
 use crate::plan::PlannedStatement;
 use crate::sql::tokens;
@@ -49,6 +50,7 @@ pub(super) async fn run(
             Err(error) if super::is_too_large(&error) && pace.size() > 1 => pace.too_large(),
             _ => upto = Some(end),
         }
+        between_chunks(cx, Some(&mut open.session)).await;
     }
     Ok(())
 }

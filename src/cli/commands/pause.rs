@@ -1,0 +1,62 @@
+//! `schema pause`.
+
+use serde_json::{Value, json};
+
+use crate::cli::Global;
+use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::output;
+use crate::config::ConnectionArgs;
+use crate::engine::runtime::control::{Control, Reached};
+use crate::failure::{ExitCode, Failure};
+
+/// The answer where there is nobody to ask.
+pub(super) const NOTHING_RUNS: &str = "No run is in progress: there is nothing to do.";
+
+/// Has the run in progress wait at its next safe place, with every node in service.
+///
+/// A roll finishes its present node; a row change or a copy its present chunk. The run keeps its lease. Works from any host.
+#[derive(Debug, clap::Args)]
+#[command(arg = output::human_only())]
+#[command(after_help = "\
+Examples:
+  schema pause
+  schema status --follow
+  schema resume")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    let text = match ask("schema pause", &json!({ "pause": true }), &args.connection, global)? {
+        None => NOTHING_RUNS.to_owned(),
+        Some(Reached { run, waits, meanwhile, .. }) => {
+            let head = match waits {
+                Some(wait) => format!("Run {run} waits, and all nodes serve. {}", wait.text),
+                None => format!("Run {run} finishes its present step. Then it waits, and all nodes serve."),
+            };
+            let lines = meanwhile.into_iter().chain(["No other run can start.", "`schema resume` lets it go on."]);
+            lines.fold(head, |text, line| format!("{text}\n  {line}"))
+        }
+    };
+    output::print_last_word(&text);
+    Ok(ExitCode::Done)
+}
+
+/// Sets requests to the run in progress. `None` when there is none.
+pub(super) fn ask(
+    command: &str,
+    fields: &Value,
+    connection: &ConnectionArgs,
+    global: &Global,
+) -> Result<Option<Reached>, Failure> {
+    let settings = global.settings_to_change(command, "schema status", connection)?;
+    crate::cli::block_on(async {
+        match Control::open(&global.connect(&settings).await?, &settings).await? {
+            Some(control) => Ok(control.ask(fields).await?.filter(|run| !run.has_ended)),
+            None => Ok(None),
+        }
+    })
+}

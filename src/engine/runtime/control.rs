@@ -1,0 +1,133 @@
+//! What `pause`, `resume`, `abort` and `throttle` ask of a run whose process lives, from any host.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::journal_writer::FoundRun;
+use super::open_run::{held, recorded};
+use crate::cluster::journal::Journal;
+use crate::cluster::lease::{DEAD_AFTER, Holder, LeaseRow};
+use crate::cluster::{ClusterError, Connector};
+use crate::config::Settings;
+use crate::failure::Failure;
+use crate::run::RunKind;
+use crate::run::pacing::Wait;
+
+/// How often the lease is read while an answer is awaited.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// A run whose process has a request now.
+#[derive(Clone, Debug)]
+pub(crate) struct Reached {
+    pub(crate) run: String,
+    /// It has ended since.
+    pub(crate) has_ended: bool,
+    /// Why it waits, if it does already, or still.
+    pub(crate) waits: Option<Wait>,
+    /// What stays in force while it waits.
+    pub(crate) meanwhile: Vec<&'static str>,
+}
+
+/// The process that holds the lease, as far as the lease shows one.
+pub(crate) struct Control {
+    journal: Journal,
+    lease: LeaseRow,
+    run: String,
+}
+
+impl Control {
+    /// `None` when the lease is free, or its process is known to be gone.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub(crate) async fn open(connector: &Connector, settings: &Settings) -> Result<Option<Self>, ClusterError> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        let lease = if journal.exists().await? { Some(journal.lease().await?) } else { None };
+        match lease.filter(|lease| !lease.is_gone()).and_then(|lease| Some((lease.run.clone()?, lease))) {
+            Some((run, lease)) => Ok(Some(Self { journal, lease, run })),
+            None => {
+                journal.close().await;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Whether the run waits for `schema resume`, or is about to.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.lease.requests.pause
+    }
+
+    /// The run, if it waits at a checkpoint.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub(crate) async fn waiting(&mut self) -> Result<Option<FoundRun>, ClusterError> {
+        if self.lease.waits.is_none() { Ok(None) } else { self.found().await }
+    }
+
+    async fn found(&mut self) -> Result<Option<FoundRun>, ClusterError> {
+        let Some(run) = self.journal.open_run(None).await? else { return Ok(None) };
+        let last = self.journal.last_entry(&run.id).await?;
+        Ok(Some(FoundRun { run, last }))
+    }
+
+    /// Sets fields of the requests, and sees that the process lives. `None` when it had ended or died.
+    ///
+    /// # Errors
+    /// When the run is of a kind or a version that takes no requests (exit 3), or the journal cannot be written (exit 4).
+    pub(crate) async fn ask(mut self, fields: &Value) -> Result<Option<Reached>, Failure> {
+        let kind = self.journal.run(&self.run).await?.map(|run| run.kind);
+        let has_checkpoints = matches!(kind, Some(RunKind::Apply | RunKind::Upgrade | RunKind::Migrate));
+        if !(has_checkpoints && self.lease.holder.as_ref().is_some_and(|holder| holder.takes_requests)) {
+            let why =
+                "Only `apply`, `migrate` and `upgrade` can be paused or throttled, and not those of earlier versions.";
+            return Err(held(&mut self.journal, &self.lease).await.hint(why));
+        }
+        let asked = self.journal.request(self.lease.token, fields).await?;
+        // The write that moves the beat has read the request.
+        let Some(lease) = self.next_beat(asked.beat).await? else { return Ok(None) };
+        let found = self.found().await?;
+        let state = found.and_then(|FoundRun { run, last }| recorded(&run, &last?.2));
+        let meanwhile = state.map(|(_, state)| state.meanwhile()).unwrap_or_default();
+        self.journal.close().await;
+        Ok(Some(Reached { run: self.run, has_ended: lease.run.is_none(), waits: lease.waits, meanwhile }))
+    }
+
+    /// Has a run that waits stop there, and waits until its process has given the lease back, or is dead.
+    ///
+    /// # Errors
+    /// When the journal cannot be written.
+    pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
+        let mut lease =
+            Some(self.journal.request(self.lease.token, &json!({ "stop": Holder::this().to_string() })).await?);
+        self.journal.connector().waits_for(format!("waiting for {} to stop", self.lease.who()));
+        while let Some(last) = lease {
+            lease = self.next_beat(last.beat).await?;
+        }
+        self.journal.close().await;
+        Ok(())
+    }
+
+    /// Ends the session.
+    pub(crate) async fn close(self) {
+        self.journal.close().await;
+    }
+
+    /// The lease once its beat has moved. `None` when the process had given it back, or shows no life.
+    async fn next_beat(&mut self, beat: u64) -> Result<Option<LeaseRow>, ClusterError> {
+        let since = Instant::now();
+        while since.elapsed() < DEAD_AFTER {
+            let now = self.journal.lease().await?;
+            if now.token == self.lease.token && now.beat > beat {
+                return Ok(Some(now));
+            }
+            if now.token != self.lease.token || now.run.is_none() || now.is_gone() {
+                break;
+            }
+            sleep(LOOK).await;
+        }
+        Ok(None)
+    }
+}

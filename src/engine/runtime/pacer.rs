@@ -1,0 +1,270 @@
+//! Keeps a run at a checkpoint for as long as it must wait. `run::pacing` decides; this has the clock, the journal and the replicas.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::active_run::ActiveRun;
+use super::replicas::Replicas;
+use super::signals::Hangup;
+use crate::cluster::Connector;
+use crate::event::Event;
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::plan::check::{Finding, Verdict};
+use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, nights};
+
+/// How often the requests are read while chunks run, or the run waits.
+const LOOK: Duration = Duration::from_millis(200);
+/// How often replicas are asked. They count their lag in seconds.
+const LAG: Duration = Duration::from_millis(500);
+/// How often idle sessions are used, so that neither a server nor a firewall ends them.
+const KEEP_ALIVE: Duration = Duration::from_secs(30);
+/// Work that took longer was no chunk, and is not rested for in full.
+const LONGEST_CHUNK: Duration = Duration::from_secs(2);
+
+/// The name of the check of `max_replica_lag`.
+const REPLICA_LAG: &str = "replica-lag";
+
+/// What counts at a checkpoint, beside `schema pause` and `schema abort`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Heeds {
+    /// The window and the holds.
+    pub(crate) schedule: bool,
+    /// The lag of replicas.
+    pub(crate) lag: bool,
+    /// A closed terminal or pipe.
+    pub(crate) hangup: bool,
+}
+
+/// How a run leaves a checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Passage {
+    AtOnce,
+    AfterWaiting,
+    /// It is to stop, for this cause.
+    Stop(String),
+}
+
+/// The checkpoints of one process.
+#[derive(Default)]
+pub(crate) struct Pacer {
+    pacing: Pacing,
+    gate: Gate,
+    replicas: Option<Replicas>,
+    /// When the requests were last asked for, when the replicas were last in time, and when the last checkpoint was left.
+    looked: Option<Instant>,
+    in_time: Option<Instant>,
+    passed: Option<Instant>,
+    /// Set when the terminal has gone.
+    pub(crate) hangup: Hangup,
+    /// What stays in force if the run waits now.
+    pub(crate) meanwhile: Vec<&'static str>,
+    /// The entry for the journal if the run waits now.
+    pub(crate) entry: Option<Value>,
+    /// Seconds for which it was paused.
+    pub(crate) paused: f64,
+}
+
+impl Pacer {
+    /// # Errors
+    /// When this host does not know the window's time zone (exit 2).
+    pub(crate) fn new(pacing: Pacing) -> Result<Self, Failure> {
+        Ok(Self { gate: Gate::new(pacing.hold_before.clone(), calendar(&pacing)?), pacing, ..Self::default() })
+    }
+
+    /// For a run that is taken over, by its plan in the journal.
+    ///
+    /// # Errors
+    /// As [`Pacer::new`], and when another version has written what this one cannot read (exit 3).
+    pub(crate) fn stored(plan: &Value, ignore_window: bool) -> Result<Self, Failure> {
+        let unread = |error| Failure::refused(format!("The window and holds of the run cannot be read: {error}."));
+        let pacing = Pacing::stored(plan).map_err(unread)?;
+        Self::new(Pacing { window: pacing.window.filter(|_| !ignore_window), ..pacing })
+    }
+
+    /// Whether the gate is shut before this step, by what was read last.
+    pub(crate) fn is_shut(&mut self, run: &ActiveRun<'_>, step: &Step) -> bool {
+        self.gate.look(step, &run.writer.requests(), Timestamp::now()).is_some()
+    }
+
+    /// Rests after a chunk, as the throttle says. A pause ends the rest.
+    pub(crate) async fn rest(&mut self, run: &ActiveRun<'_>) {
+        let (began, work) = (Instant::now(), self.passed.map_or(Duration::ZERO, |passed| passed.elapsed()));
+        loop {
+            self.refresh(run);
+            let requests = run.writer.requests();
+            let left = self.pacing.rest(&requests, work.min(LONGEST_CHUNK)).saturating_sub(began.elapsed());
+            if left.is_zero() || requests.pause {
+                return;
+            }
+            sleep(left.min(LOOK)).await;
+        }
+    }
+
+    /// Waits until the step may begin. `keep_alive` is called now and then meanwhile.
+    pub(crate) async fn pass(
+        &mut self,
+        run: &mut ActiveRun<'_>,
+        step: &Step,
+        heeds: Heeds,
+        mut keep_alive: impl AsyncFnMut(),
+    ) -> Passage {
+        let step = &Step { holds: if heeds.schedule { step.holds.clone() } else { Vec::new() }, ..step.clone() };
+        let mut said: Option<(Wait, Instant)> = None;
+        let (mut passage, mut kept_alive) = (Passage::AtOnce, Instant::now());
+        loop {
+            let requests = run.writer.requests();
+            let requests = Requests { ignore_window: requests.ignore_window || !heeds.schedule, ..requests };
+            let closed = || run.reporter.is_unheard().then(|| "Stopped because its output was closed.".to_owned());
+            let hangup = self.hangup.cause().or_else(closed).filter(|_| heeds.hangup);
+            match hangup.map(Reason::Stop).or_else(|| self.gate.look(step, &requests, Timestamp::now())) {
+                Some(Reason::Stop(cause)) => return Passage::Stop(cause),
+                Some(reason) => self.announce(run, step, &reason, &mut said).await,
+                None if said.is_some() => {
+                    // Should the write fail, `status` is wrong until the next wait. The run is not.
+                    let _ = run.writer.say_wait(None, false).await;
+                    let seconds = said.take().map_or(0.0, |(_, since)| since.elapsed().as_secs_f64());
+                    self.paused += seconds;
+                    run.reporter.report(Event::Resumed { seconds });
+                    continue;
+                }
+                None => match self.lagging(&run.connector, &requests, heeds).await {
+                    Some(why) => {
+                        run.reporter.waiting(&format!("{why} `schema throttle --max-replica-lag 0` stops waiting."))
+                    }
+                    None => break,
+                },
+            }
+            passage = Passage::AfterWaiting;
+            if kept_alive.elapsed() > KEEP_ALIVE {
+                keep_alive().await;
+                kept_alive = Instant::now();
+            }
+            self.refresh(run);
+            sleep(LOOK / 4).await;
+        }
+        self.passed = Some(Instant::now());
+        passage
+    }
+
+    /// Says in the journal and to the listeners why the run waits, when that is new. A failed write is tried again next time.
+    async fn announce(
+        &mut self,
+        run: &mut ActiveRun<'_>,
+        step: &Step,
+        reason: &Reason,
+        said: &mut Option<(Wait, Instant)>,
+    ) {
+        let Some(wait) = self.gate.describe(reason, step) else { return };
+        if said.as_ref().is_some_and(|(known, _)| *known == wait) {
+            return;
+        }
+        if let Some(body) = self.entry.take() {
+            run.writer.write_behind("paused", body).await;
+        }
+        // They would be stale when they are needed again.
+        run.connector.close_kept_sessions().await;
+        let is_hold = matches!(reason, Reason::Hold(_));
+        if let Err(error) = run.writer.say_wait(Some(wait.clone()), is_hold).await {
+            return run.reporter.waiting(&format!("{} {error}", wait.text));
+        }
+        if is_hold {
+            self.gate.holds_before(step);
+        }
+        let until = if let Reason::Window(opens) = reason { Some(opens.to_string()) } else { None };
+        let next = until.is_none().then_some("`schema resume` lets it go on.");
+        let parts =
+            [wait.text.as_str(), "All nodes serve."].into_iter().chain(self.meanwhile.iter().copied()).chain(next);
+        let text = parts.collect::<Vec<_>>().join(" ");
+        run.reporter.report(Event::Paused { reason: wait.reason.clone(), before: step.name.clone(), until, text });
+        *said = Some((wait, said.take().map_or_else(Instant::now, |(_, since)| since)));
+    }
+
+    /// Has the requests read, without waiting for it. Work that is over within [`LOOK`] causes no read.
+    fn refresh(&mut self, run: &ActiveRun<'_>) {
+        if self.looked.get_or_insert_with(Instant::now).elapsed() >= LOOK {
+            self.looked = Some(Instant::now());
+            run.writer.look_soon();
+        }
+    }
+
+    /// Why replicas are waited for. One that cannot be asked may be behind.
+    async fn lagging(&mut self, connector: &Connector, requests: &Requests, heeds: Heeds) -> Option<String> {
+        let limit = self.pacing.lag_limit(requests).filter(|_| heeds.lag)?;
+        if self.in_time.is_some_and(|seen| seen.elapsed() < LAG) {
+            return None;
+        }
+        let asked = async {
+            let replicas = match self.replicas.take() {
+                Some(replicas) => replicas,
+                None => Replicas::find(connector, &self.pacing.replicas).await?,
+            };
+            self.replicas.insert(replicas).behind(connector, limit).await
+        };
+        let why = asked.await.unwrap_or_else(|error| Some(format!("The lag of a replica is unknown: {error}")));
+        match why {
+            None => self.in_time = Some(Instant::now()),
+            Some(_) => sleep(LOOK).await,
+        }
+        why
+    }
+}
+
+fn calendar(pacing: &Pacing) -> Result<Option<Calendar>, Failure> {
+    let Some(window) = pacing.window.clone() else { return Ok(None) };
+    match TimeZone::get(window.zone()) {
+        Ok(zone) => Ok(Some(Calendar { window, zone })),
+        Err(_) => {
+            Err(Failure::usage(format!("This host knows no time zone `{}`. Nothing was changed.", window.zone()))
+                .hint("Write a name of the tz database, such as Europe/Berlin or UTC."))
+        }
+    }
+}
+
+/// The [`findings`] of a schema change. One that is refused has no steps, and so none.
+///
+/// # Errors
+/// As [`Pacer::new`].
+pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connector) -> Result<Vec<Finding>, Failure> {
+    if *pacing == Pacing::default() || plan.passes.is_empty() {
+        return Ok(Vec::new());
+    }
+    findings(pacing, &Step::all(plan), connector).await
+}
+
+/// What a plan says of its pacing: which step falls into which window, and whether the replicas can be asked.
+///
+/// # Errors
+/// As [`Pacer::new`].
+pub(crate) async fn findings(pacing: &Pacing, steps: &[Step], connector: &Connector) -> Result<Vec<Finding>, Failure> {
+    let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| nights(&calendar, steps, Timestamp::now()));
+    for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {
+        let saw = format!("`--hold-before {}` has no effect: the plan has no such step.", hold.name());
+        found.push(Finding::new("hold", Verdict::Warned, saw, ""));
+    }
+    let Some(limit) = pacing.lag_limit(&Requests::default()) else { return Ok(found) };
+    let asked = async {
+        let mut replicas = Replicas::find(connector, &pacing.replicas).await?;
+        replicas.behind(connector, limit).await.map(|why| (replicas.names().join(", "), why))
+    };
+    let (verdict, saw, advice) = match asked.await {
+        Ok((names, _)) if names.is_empty() => (
+            Verdict::Warned,
+            "No replica is connected, so none is waited for.".to_owned(),
+            "`--replica HOST:PORT` names one.",
+        ),
+        Ok((_, Some(why))) => (Verdict::Warned, why, "The run waits for it."),
+        Ok((names, None)) => (Verdict::Passed, format!("The replicas are in time: {names}."), ""),
+        Err(error) => (
+            Verdict::Unseen,
+            format!("The lag of the replicas could not be seen: {error}"),
+            "Name them with `--replica HOST:PORT`. The run logs in there as on the nodes, and needs SLAVE MONITOR.",
+        ),
+    };
+    found.push(Finding::new(REPLICA_LAG, verdict, saw, advice));
+    Ok(found)
+}

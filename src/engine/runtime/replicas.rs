@@ -1,0 +1,64 @@
+//! How far the asynchronous replicas of the cluster are behind.
+
+use std::time::Duration;
+
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::plan::seconds;
+
+/// The replicas, each with a session once it has answered. One that goes away stays on the list.
+pub(super) struct Replicas(Vec<(Node, Option<Session>)>);
+
+impl Replicas {
+    /// Those that are named, or else those that are connected to a node now.
+    pub(super) async fn find(connector: &Connector, named: &[String]) -> Result<Self, ClusterError> {
+        let mut names = named.to_vec();
+        if named.is_empty() {
+            for rows in connector.observe_all(async |session| session.query("SHOW SLAVE HOSTS").await).await {
+                for row in rows?.iter() {
+                    let (host, port): (String, u64) = (row.get("Host")?, row.get("Port")?);
+                    names.push(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") });
+                }
+            }
+        }
+        let replica = |name: String| match name.parse() {
+            Ok(address) => Ok((Node { name, address }, None)),
+            Err(_) => Err(ClusterError::Usage(format!(
+                "The replica `{name}` has no address; name it with --replica HOST:PORT."
+            ))),
+        };
+        names.into_iter().map(replica).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.0.iter().map(|(node, _)| node.name.as_str()).collect()
+    }
+
+    /// Why the run must wait for one of them, in words that stay the same meanwhile.
+    ///
+    /// # Errors
+    /// When one cannot be asked.
+    pub(super) async fn behind(
+        &mut self,
+        connector: &Connector,
+        limit: Duration,
+    ) -> Result<Option<String>, ClusterError> {
+        for (node, kept) in &mut self.0 {
+            let session = match kept.take().filter(Session::is_usable) {
+                Some(session) => kept.insert(session),
+                None => kept.insert(connector.session(node).await?),
+            };
+            let sources = session.query("SHOW ALL SLAVES STATUS").await?;
+            let lags = sources.iter().map(|source| source.get::<Option<u64>>("Seconds_Behind_Master"));
+            let lags: Option<Vec<u64>> = lags.collect::<Result<_, _>>()?;
+            match lags.and_then(|lags| lags.into_iter().max()) {
+                Some(lag) if Duration::from_secs(lag) <= limit => {}
+                Some(_) => {
+                    let limit = seconds(limit.as_secs_f64());
+                    return Ok(Some(format!("Replica {} is more than {limit} behind (max_replica_lag).", node.name)));
+                }
+                None => return Ok(Some(format!("Replica {} does not replicate, so its lag is unknown.", node.name))),
+            }
+        }
+        Ok(None)
+    }
+}

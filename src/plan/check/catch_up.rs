@@ -1,0 +1,67 @@
+//! A node applies nothing during its turn. What the others write meanwhile needs room, and time to be applied.
+
+use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use crate::plan::estimate::catch_up::WriteLoad;
+use crate::plan::estimate::rates::as_f64;
+use crate::plan::{Method, Plan, seconds, size};
+
+pub(super) const CHECK: Check = Check {
+    name: "catch-up",
+    holds: "A node catches up soon after its turn.",
+    stages: AHEAD,
+    inspect: Inspect::Plan(inspect),
+};
+
+/// The code that accepts a roll whose nodes may not catch up.
+const SLOW_CATCH_UP: &str = "slow-catch-up";
+
+/// Seconds of a turn below which a burst of writes is as likely as a lasting load.
+const LONG_TURN: f64 = 30.0;
+/// Seconds of catching up that are worth a word.
+const NOTICEABLE: f64 = 5.0;
+
+/// Seconds for which a node applies nothing in the plan's longest turn, where that is long.
+pub(crate) fn long_turn(plan: &Plan) -> Option<f64> {
+    let rolls = (0..plan.passes.len()).filter(|pass| plan.passes[*pass].method == Method::Rsu);
+    let turn = |pass| plan.statements_of(pass).iter().filter_map(|one| one.estimate.node_seconds).sum::<f64>();
+    rolls.map(turn).reduce(f64::max).filter(|turn| *turn >= LONG_TURN)
+}
+
+fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let Some(away) = long_turn(input.plan) else { return };
+    let load = WriteLoad::of(input.nodes);
+    let writes = format!("{:.0} write sets ({}) a second", load.write_sets, size(load.bytes as u64));
+    let queue = load.bytes * away * input.plan.rates.unwrap_or_default().uncertainty();
+    // The queue stays in the write-set cache. What exceeds the ring file goes into page files (gcache.page.*) until it is applied.
+    let spills = |gcache: Option<u64>| (queue - as_f64(gcache.unwrap_or(0))).max(0.0) as u64;
+    let most = input.seen().map(|(_, facts)| spills(facts.gcache_bytes)).max().unwrap_or(0);
+    match load.catch_up_seconds(away) {
+        None => notes.add(
+            if input.plan.accepts(SLOW_CATCH_UP) { Verdict::Warned } else { Verdict::Failed },
+            None,
+            format!("At {writes}, a node that is out for {} may never catch up.", seconds(away)),
+            format!("Run it when less is written. If your nodes apply much faster than that, add `--accept {SLOW_CATCH_UP}`."),
+        ),
+        Some(time) if time >= NOTICEABLE || most > 0 => {
+            let room = if most > 0 { format!(", and up to {} of disk beyond gcache.size", size(most)) } else { String::new() };
+            let saw = format!("At {writes}, a node that is out for {} needs about {} to catch up{room}.", seconds(away), seconds(time));
+            notes.add(Verdict::Warned, None, saw, "");
+        }
+        Some(_) => {}
+    }
+    let table = super::disk::needed(input.plan);
+    for (name, facts) in input.seen() {
+        let pages = spills(facts.gcache_bytes);
+        if let Some(free) =
+            facts.disk_free.as_ref().ok().filter(|free| pages > 0 && **free < table.saturating_add(pages))
+        {
+            let saw = format!(
+                "Node {name} has {} free. The table may need {}, and the write sets that wait {}.",
+                size(*free),
+                size(table),
+                size(pages)
+            );
+            notes.fail(name, saw, "Make room, or run it when less is written.");
+        }
+    }
+}

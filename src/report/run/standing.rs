@@ -1,0 +1,28 @@
+//! Statements by nodes, as a small table.
+
+use crate::report::grid::Grid;
+use crate::report::{Style, one_line};
+use crate::run::{Holds, Standing, StatementStanding};
+
+/// More neighbours than this that stand alike share one row.
+const APART: usize = 3;
+
+/// Which node holds which statement.
+pub(crate) fn standing(standing: &Standing, style: Style) -> String {
+    let mut grid = Grid::new(["statement"].into_iter().chain(standing.nodes.iter().map(String::as_str)));
+    let mut add = |name: String, statement: &StatementStanding| {
+        let cell = |holds: &Holds| match holds {
+            Holds::Yes => style.good("yes"),
+            Holds::No => "no".to_owned(),
+            Holds::Begun => style.warn("begun"),
+        };
+        grid.add_row([name].into_iter().chain(statement.on.iter().map(cell)));
+    };
+    for group in standing.groups() {
+        match group {
+            [first, .., last] if group.len() > APART => add(format!("{} to {}", first.index, last.index), first),
+            few => few.iter().for_each(|one| add(format!("{}. {}", one.index, one_line(&one.name)), one)),
+        }
+    }
+    grid.render(style)
+}

@@ -1,0 +1,109 @@
+//! Whether a run may pass a checkpoint now.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::Hold;
+use super::steps::Step;
+use super::window::Calendar;
+use crate::plan::seconds;
+
+/// What other commands have asked of the process that holds the lease. It ends with that process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Requests {
+    /// Wait at the next checkpoint. A run that reaches a hold sets it itself, so one command ends both.
+    pub pause: bool,
+    /// Stop at the next checkpoint; who has asked for it.
+    pub stop: Option<String>,
+    /// The window no longer counts.
+    pub ignore_window: bool,
+    /// In the place of the run's own throttle.
+    pub throttle: Option<u8>,
+    /// In the place of the run's own limit; zero is none.
+    pub max_replica_lag: Option<Duration>,
+}
+
+/// What a run says of itself while it waits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Wait {
+    /// `pause`, `hold` or `window`.
+    pub reason: String,
+    /// Where it waits and why, in a sentence.
+    pub text: String,
+}
+
+/// Why a run does not pass a checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// `schema pause`.
+    Pause,
+    /// `--hold-before`.
+    Hold(Hold),
+    /// The step would not end within the window, which opens next at this time.
+    Window(Timestamp),
+    /// The run is to stop, for this cause.
+    Stop(String),
+}
+
+/// Decides at each checkpoint of one process. It keeps no deadline, so a clock that jumps is simply the new time.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Gate {
+    holds: Vec<Hold>,
+    calendar: Option<Calendar>,
+    /// The step whose hold has become a request to pause, and whether that is still in force.
+    held: Option<(String, bool)>,
+}
+
+impl Gate {
+    pub(crate) fn new(holds: Vec<Hold>, calendar: Option<Calendar>) -> Self {
+        Self { holds, calendar, held: None }
+    }
+
+    /// Why the step may not begin now. A person is waited for first, so that a hold can be released by day.
+    pub(crate) fn look(&mut self, step: &Step, requests: &Requests, now: Timestamp) -> Option<Reason> {
+        if let Some(who) = &requests.stop {
+            return Some(Reason::Stop(format!("Stopped by `schema abort` of {who}.")));
+        }
+        if let Some(hold) = step.holds.iter().find(|hold| self.holds.contains(hold)) {
+            match self.held.as_mut().filter(|(name, _)| *name == step.name) {
+                Some((_, in_force)) if !(*in_force && requests.pause) => *in_force = false,
+                _ => return Some(Reason::Hold(*hold)),
+            }
+        }
+        if requests.pause {
+            return Some(Reason::Pause);
+        }
+        let calendar = self.calendar.as_ref().filter(|_| !requests.ignore_window)?;
+        match calendar.room_for(now, step.needs()) {
+            Some(opening) => (opening.from > now).then_some(Reason::Window(opening.from)),
+            None => Some(Reason::Stop(format!(
+                "No window is long enough for {}: it may take {}. `schema resume --ignore-window` runs it now.",
+                step.name,
+                seconds(step.needs())
+            ))),
+        }
+    }
+
+    /// The journal holds the request to pause for the hold before this step. Only from now on can it be released.
+    pub(crate) fn holds_before(&mut self, step: &Step) {
+        self.held = Some((step.name.clone(), true));
+    }
+
+    /// A wait in words. `None` for a stop.
+    pub(crate) fn describe(&self, reason: &Reason, step: &Step) -> Option<Wait> {
+        let name = &step.name;
+        let (reason, text) = match reason {
+            Reason::Stop(_) => return None,
+            Reason::Pause => ("pause", format!("Paused before {name}.")),
+            Reason::Hold(hold) => ("hold", format!("Held before {name} (--hold-before {}).", hold.name())),
+            Reason::Window(opens) => {
+                let calendar = self.calendar.as_ref()?;
+                ("window", format!("Waiting for the window at {}, before {name}.", calendar.show(*opens)))
+            }
+        };
+        Some(Wait { reason: reason.to_owned(), text })
+    }
+}

@@ -1,0 +1,103 @@
+//! Which step falls into which window, if each takes as long as it may.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::steps::Step;
+use super::window::Calendar;
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::seconds;
+
+/// The name of the check.
+const WINDOW: &str = "window";
+
+/// How many windows are listed.
+const SHOWN: usize = 10;
+/// How many steps of one window are named.
+const NAMED: usize = 4;
+
+/// One finding for each window that the run uses, or one that refuses it.
+pub(crate) fn nights(calendar: &Calendar, steps: &[Step], now: Timestamp) -> Vec<Finding> {
+    let mut nights: Vec<(Timestamp, Vec<&str>)> = Vec::new();
+    let (mut at, mut closes) = (now, None);
+    for step in steps {
+        let mut left = step.seconds;
+        loop {
+            let Some(opening) = calendar.room_for(at, step.needs()) else { return vec![too_long(calendar, step, at)] };
+            at = at.max(opening.from);
+            match nights.last_mut() {
+                Some((_, names)) if closes >= Some(opening.from) => names.push(&step.name),
+                _ => nights.push((at, vec![&step.name])),
+            }
+            closes = Some(opening.to);
+            let end = SignedDuration::try_from_secs_f64(left).ok().and_then(|time| at.checked_add(time).ok());
+            if let Some(end) = end.filter(|end| *end <= opening.to) {
+                at = end;
+                break;
+            }
+            left -= opening.to.duration_since(at).as_secs_f64();
+            at = opening.to;
+            if nights.len() > SHOWN {
+                break;
+            }
+        }
+    }
+    let more = (nights.len() > SHOWN).then(|| "The run may need more windows than these.".to_owned());
+    let night = |(from, names): &(Timestamp, Vec<&str>)| {
+        let names = match &names[..] {
+            [first, .., last] if names.len() > NAMED => format!("{first}, ..., {last}"),
+            few => few.join(", "),
+        };
+        format!("From {}, at worst: {names}.", calendar.show(*from))
+    };
+    let lines = nights.iter().take(SHOWN).map(night).chain(more);
+    lines.map(|line| Finding::new(WINDOW, Verdict::Warned, line, "")).collect()
+}
+
+fn too_long(calendar: &Calendar, step: &Step, now: Timestamp) -> Finding {
+    let saw = format!(
+        "No window is long enough for {}: it may take {}, and `{}` lasts {}.",
+        step.name,
+        seconds(step.needs()),
+        calendar.window,
+        seconds(calendar.longest(now))
+    );
+    let advice = "Choose a longer window. `schema plan --calibrate` may narrow the estimate, and a copy (`--method pt-osc`) \
+                  can wait between chunks.";
+    Finding::new(WINDOW, Verdict::Failed, saw, advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(steps: &[(&str, f64, bool)]) -> Vec<(Verdict, String)> {
+        let step = |(name, hours, in_chunks): &(&str, f64, bool)| Step {
+            name: (*name).to_owned(),
+            holds: Vec::new(),
+            seconds: hours * 3600.0,
+            in_chunks: *in_chunks,
+        };
+        let steps: Vec<Step> = steps.iter().map(step).collect();
+        let found = nights(&Calendar::in_berlin("Mon-Fri 01:00-05:00"), &steps, "2026-12-24T12:00Z".parse().unwrap());
+        found.into_iter().map(|finding| (finding.verdict, finding.saw)).collect()
+    }
+
+    #[test]
+    fn nodes_fall_into_nights_and_a_copy_spans_them() {
+        let found = said(&[("n1", 1.5, false), ("n2", 1.5, false), ("n3", 1.5, false), ("a copy", 3.0, true)]);
+        let expected = [
+            "From Fri 2026-12-25 01:00 CET, at worst: n1, n2.",
+            "From Mon 2026-12-28 01:00 CET, at worst: n3, a copy.",
+            "From Tue 2026-12-29 01:00 CET, at worst: a copy.",
+        ];
+        assert_eq!(found, expected.map(|line| (Verdict::Warned, line.to_owned())));
+        assert_eq!(said(&[("a copy", 1e9, true)]).len(), SHOWN + 1);
+    }
+
+    #[test]
+    fn a_step_that_fits_no_window_is_refused() {
+        let text =
+            "No window is long enough for n2: it may take 4.5 h, and `Mon-Fri 01:00-05:00 Europe/Berlin` lasts 4.0 h.";
+        assert_eq!(said(&[("n1", 1.0, false), ("n2", 4.5, false)]), [(Verdict::Failed, text.to_owned())]);
+    }
+}

@@ -1,0 +1,185 @@
+//! The work between two checkpoints: what it is, how long it may take, and which holds stand before it.
+
+use super::Hold;
+use crate::plan::{Method, Plan, PlannedStatement};
+use crate::run::action::Before;
+
+/// Work that cannot wait once it has begun.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Step {
+    /// In words, and different for each step of a run: `statement 2 on n1`.
+    pub(crate) name: String,
+    /// The holds that would stop a run before it.
+    pub(crate) holds: Vec<Hold>,
+    /// Seconds at worst.
+    pub(crate) seconds: f64,
+    /// It runs in chunks, with a checkpoint after each.
+    pub(crate) in_chunks: bool,
+}
+
+impl Step {
+    /// The seconds of a window that it needs in one piece.
+    pub(crate) fn needs(&self) -> f64 {
+        if self.in_chunks { 0.0 } else { self.seconds }
+    }
+
+    /// The turn of a node in an upgrade.
+    pub(crate) fn upgrade_of(node: &str, seconds: f64) -> Self {
+        Self { name: format!("the upgrade of {node}"), holds: vec![Hold::Node], seconds, in_chunks: false }
+    }
+
+    /// What a row change or a copy has left to do.
+    pub(crate) fn next_chunk(plan: &Plan, pass: usize) -> Self {
+        let name = format!("the next chunk of {}", numbers(&plan.statements_of(pass)));
+        Self { name, holds: Vec::new(), seconds: 0.0, in_chunks: true }
+    }
+
+    /// The step after a checkpoint. `is_first`: no node holds anything of the pass.
+    pub(crate) fn of(plan: &Plan, pass: usize, before: Before, is_first: bool) -> Self {
+        if let Some(last) = fenced_until(plan, pass) {
+            return Self::fenced(plan, pass, last);
+        }
+        let statements = plan.statements_of(pass);
+        let method = statements.first().map_or(Method::Toi, |first| first.method);
+        let (what, all) = (numbers(&statements), worst(plan, &statements));
+        let destroys = statements.iter().any(|one| !one.destroys.is_empty());
+        let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
+        match before {
+            Before::Node(node) => Self {
+                name: format!("{what} on {}", plan.nodes[node]),
+                holds: holds(Some(Hold::Node), destroys && is_first),
+                seconds: all / plan.nodes.len() as f64,
+                in_chunks: false,
+            },
+            Before::Swap => Self {
+                name: format!("the swap of {what}"),
+                holds: holds(Some(Hold::Swap), destroys),
+                seconds: statements.iter().filter_map(|one| one.estimate.stall_seconds).sum::<f64>()
+                    * uncertainty(plan),
+                in_chunks: false,
+            },
+            Before::Statement => {
+                let divisible =
+                    matches!(statements[..], [one] if one.rows.as_ref().is_some_and(|it| it.parts.is_some()));
+                let holds = holds(None, destroys && !method.swaps());
+                Self { name: what, holds, seconds: all, in_chunks: method.swaps() || divisible }
+            }
+        }
+    }
+
+    /// All steps of a plan, in order.
+    pub(crate) fn all(plan: &Plan) -> Vec<Self> {
+        let (mut steps, mut number) = (Vec::new(), 0);
+        while let Some(pass) = plan.passes.get(number) {
+            let fenced = fenced_until(plan, number);
+            let places = match pass.method {
+                _ if fenced.is_some() => vec![Before::Statement],
+                Method::Rsu => (0..plan.nodes.len()).map(Before::Node).collect(),
+                method if method.swaps() => vec![Before::Statement, Before::Swap],
+                _ => vec![Before::Statement],
+            };
+            steps.extend(places.into_iter().enumerate().map(|(at, before)| Self::of(plan, number, before, at == 0)));
+            number = fenced.unwrap_or(number) + 1;
+        }
+        steps
+    }
+
+    /// Clients cannot write while a fence is up. So the passes behind it are one step, and their holds come before it.
+    fn fenced(plan: &Plan, first: usize, last: usize) -> Self {
+        let statements: Vec<_> = (first..=last).flat_map(|pass| plan.statements_of(pass)).collect();
+        let mut holds = Vec::new();
+        holds.extend(statements.iter().any(|one| one.method.swaps()).then_some(Hold::Swap));
+        holds.extend(statements.iter().any(|one| !one.destroys.is_empty()).then_some(Hold::DataLoss));
+        holds.extend(statements.iter().any(|one| one.method == Method::Rsu).then_some(Hold::Node));
+        Self { name: numbers(&statements), holds, seconds: worst(plan, &statements), in_chunks: false }
+    }
+}
+
+/// The last pass for which writes are fenced without a break from this pass on. `None` where this pass has no such fence.
+fn fenced_until(plan: &Plan, pass: usize) -> Option<usize> {
+    let end = |pass: usize| plan.passes.get(pass).and_then(|pass| pass.statements.last().copied());
+    let passed = pass.checked_sub(1).and_then(end).unwrap_or(0);
+    let mut last = None;
+    loop {
+        let reached = end(last.unwrap_or(pass))?;
+        let lifts = |one: &&PlannedStatement| one.watches.iter().any(|it| it.replay.is_none() && it.from <= reached);
+        let until = plan.statements.iter().filter(|one| one.index > passed).rfind(lifts)?.index;
+        let now =
+            (pass..plan.passes.len()).find(|later| end(*later) >= Some(until)).or(plan.passes.len().checked_sub(1));
+        if now == last {
+            return last;
+        }
+        last = now;
+    }
+}
+
+fn uncertainty(plan: &Plan) -> f64 {
+    plan.rates.unwrap_or_default().uncertainty()
+}
+
+/// Seconds for the statements on all nodes. Settling and the comparison of rows do not count: all nodes serve meanwhile.
+fn worst(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
+    let settling = plan.nodes.len().saturating_sub(1) as f64 * plan.policy.settle.as_secs_f64();
+    let work = |one: &&PlannedStatement| {
+        let aside = one.estimate.verify_seconds.unwrap_or(0.0) + if one.method == Method::Rsu { settling } else { 0.0 };
+        (one.estimate.total_seconds.unwrap_or(0.0) - aside).max(0.0)
+    };
+    statements.iter().map(work).sum::<f64>() * uncertainty(plan)
+}
+
+fn numbers(statements: &[&PlannedStatement]) -> String {
+    match statements {
+        [first, .., last] => format!("statements {} to {}", first.index, last.index),
+        _ => format!("statement {}", statements.first().map_or(0, |one| one.index)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Each statement is a pass, and is expected to take 40 s.
+    fn steps(statements: &[(&str, Value)]) -> Vec<(String, Vec<Hold>, f64)> {
+        let statement = |(at, (method, more)): (usize, &(&str, Value))| {
+            let mut one = json!({
+                "index": at + 1, "file": "-e", "line": 1, "sql": "", "kind": "alter_table", "object": null, "operations": [],
+                "algorithm": null, "lock": null, "method": method, "reasons": [], "execute": "",
+                "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
+                "estimate": { "total_seconds": 40.0, "stall_seconds": 1.0 },
+            });
+            one.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
+            one
+        };
+        let pass = |(at, (method, _)): (usize, &(&str, Value))| json!({ "method": method, "statements": [at + 1] });
+        let plan = json!({
+            "v": 1, "server_version": "", "nodes": ["n1", "n2", "n3"],
+            "statements": statements.iter().enumerate().map(statement).collect::<Vec<_>>(),
+            "passes": statements.iter().enumerate().map(pass).collect::<Vec<_>>(),
+        });
+        let all = Step::all(&serde_json::from_value(plan).unwrap());
+        all.into_iter().map(|step| (step.name.clone(), step.holds.clone(), step.needs())).collect()
+    }
+
+    #[test]
+    fn a_roll_has_a_step_for_each_node_and_a_copy_needs_no_room() {
+        let node = |name: &str| (format!("statement 1 on {name}"), vec![Hold::Node], 30.0);
+        let copy = ("statement 2".to_owned(), Vec::new(), 0.0);
+        let swap = ("the swap of statement 2".to_owned(), vec![Hold::Swap], 3.0);
+        assert_eq!(
+            steps(&[("RSU", Value::Null), ("PT-OSC", Value::Null)]),
+            [node("n1"), node("n2"), node("n3"), copy, swap]
+        );
+    }
+
+    #[test]
+    fn no_checkpoint_lies_behind_a_fence() {
+        let table = crate::plan::facts::TableName::new("d", "t");
+        let fence = json!({ "watches": [{ "name": "w", "table": table, "from": 2, "triggers": [], "records": true }] });
+        let found = steps(&[("TOI", Value::Null), ("ROWS", Value::Null), ("RSU", fence), ("TOI", Value::Null)]);
+        let alone = |name: &str| (name.to_owned(), Vec::new(), 120.0);
+        let fenced = ("statements 2 to 3".to_owned(), vec![Hold::Node], 210.0);
+        assert_eq!(found, [alone("statement 1"), fenced, alone("statement 4")]);
+    }
+}

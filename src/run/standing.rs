@@ -1,0 +1,114 @@
+//! Where a run stands: which node holds which statement, and what stays in force while it waits.
+
+use serde::{Deserialize, Serialize};
+
+use super::method_state::MethodState;
+use super::plan::RunPlan;
+use super::state::State;
+
+/// Whether a node holds a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Holds {
+    /// It does.
+    Yes,
+    /// It does not.
+    No,
+    /// The statement was sent, and may have changed the node or a part of its rows.
+    Begun,
+}
+
+/// One statement, node by node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatementStanding {
+    /// Its index in the plan.
+    pub index: usize,
+    /// What it does, and to what.
+    pub name: String,
+    /// In the order of [`Standing::nodes`].
+    pub on: Vec<Holds>,
+}
+
+/// Statements by nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    /// The nodes.
+    pub nodes: Vec<String>,
+    /// Every statement that the run sends.
+    pub statements: Vec<StatementStanding>,
+}
+
+impl Standing {
+    pub(crate) fn of(plan: &RunPlan, state: &State) -> Self {
+        let is_on_its_way = match state.method {
+            MethodState::Toi(toi) => toi.reply.is_some() || toi.sent.is_some() && state.chain.get(1) == Some(&None),
+            method => method.sent() && state.all_hold(0),
+        };
+        let holds = |pass: usize, place: usize, node: usize| {
+            let flies = state.flight.as_ref().is_some_and(|flight| (flight.node, flight.statement) == (node, place));
+            match pass.cmp(&state.pass) {
+                std::cmp::Ordering::Less => Holds::Yes,
+                std::cmp::Ordering::Equal if flies || is_on_its_way => Holds::Begun,
+                std::cmp::Ordering::Equal if state.nodes.get(node).is_some_and(|it| it.done > place) => Holds::Yes,
+                _ => Holds::No,
+            }
+        };
+        let mut statements = Vec::new();
+        for (number, pass) in plan.passes.iter().enumerate() {
+            statements.extend(pass.statements.iter().enumerate().map(|(place, statement)| StatementStanding {
+                index: statement.index,
+                name: statement.name.clone(),
+                on: (0..plan.nodes.len()).map(|node| holds(number, place, node)).collect(),
+            }));
+        }
+        Self { nodes: plan.nodes.clone(), statements }
+    }
+
+    /// Neighbouring statements that stand alike.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &[StatementStanding]> {
+        self.statements.chunk_by(|one, next| one.on == next.on)
+    }
+
+    /// The same in sentences.
+    pub(crate) fn words(&self) -> String {
+        let sentence = |group: &[StatementStanding]| {
+            let subject = match group {
+                [first, .., last] => format!("Statements {} to {} are", first.index, last.index),
+                _ => format!("Statement {} is", group[0].index),
+            };
+            let with = |wanted: Holds| {
+                let nodes = self.nodes.iter().zip(&group[0].on).filter(|(_, holds)| **holds == wanted);
+                nodes.map(|(name, _)| name.as_str()).collect::<Vec<_>>()
+            };
+            let parts = [("on", Holds::Yes), ("begun on", Holds::Begun), ("not on", Holds::No)];
+            let parts =
+                parts.into_iter().map(|(word, holds)| (word, with(holds))).filter(|(_, nodes)| !nodes.is_empty());
+            let parts: Vec<String> = parts
+                .map(|(word, nodes)| match (word, nodes.len() == self.nodes.len()) {
+                    ("not on", true) => "on no node".to_owned(),
+                    (_, true) => format!("{word} all nodes"),
+                    _ => format!("{word} {}", nodes.join(", ")),
+                })
+                .collect();
+            format!("{subject} {}.", parts.join("; "))
+        };
+        self.groups().map(sentence).collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl State {
+    /// What stays in force while the run waits at its next checkpoint, a sentence each.
+    pub(crate) fn meanwhile(&self) -> Vec<&'static str> {
+        let differ = self.mixed() || self.away().is_some();
+        [
+            (differ, "Nodes hold different schemas, so accepted conditions must keep holding."),
+            (self.method.guards().is_there(), "Guards reject values that fit only one of the two schemas."),
+            (self.method.window().is_there(), "slave_type_conversions stays set: do not restart a node."),
+            (self.method.copy().is_there(), "The copy and its triggers stay."),
+            (matches!(self.method, MethodState::Rows(rows) if rows.begun), "A part of the rows may have changed."),
+        ]
+        .into_iter()
+        .filter_map(|(holds, text)| holds.then_some(text))
+        .collect()
+    }
+}
