@@ -116,7 +116,7 @@ fn roll(fails: bool) -> Story {
     let mut meter = Meter::default();
     let (mut notes, mut now) = (Vec::new(), BEGAN);
     let mut note = |at: f64, node: Option<&str>, stage: Option<Stage>, tone: Tone, text: &str| {
-        notes.push(Note { at, node: node.map(str::to_owned), stage, tone, text: text.to_owned() });
+        notes.push(Note { at, node: node.map(str::to_owned), stage, activity: None, tone, text: text.to_owned() });
     };
     note(now, None, None, Tone::Plain, "apply 20261130-090000-358ed9: alter_table app.orders; nodes n1, n2, n3");
     note(
@@ -369,4 +369,42 @@ fn every_run_has_a_page() {
         let html = page(&story);
         assert!(html.contains("</html>") && !html.contains("NaN") && !html.contains("inf%"), "{html}");
     }
+}
+
+#[test]
+fn stops_pauses_and_windows_are_drawn_as_what_they_are() {
+    use galera_schema::report::track::Activity::{OutsideWindow, Paused, Working};
+    let at = |at: f64| Note { at: BEGAN + at, text: "it happened".into(), ..Note::default() };
+    let node = |time, stage| Note { node: Some("n2".into()), stage: Some(stage), ..at(time) };
+    let run = |time, activity| Note { activity: Some(activity), ..at(time) };
+    let mut story = roll(false);
+    let process = |notes: Vec<Note>| Chunk { by: "anna".into(), notes, ..Chunk::default() };
+    let points = story.chunks[0].points[..10].to_vec();
+    let first = Chunk {
+        points,
+        from: BEGAN as u64,
+        nodes: story.chunks[0].nodes.clone(),
+        ..process(vec![at(0.0), node(8.0, Stage::Settling), at(12.0)])
+    };
+    let second = process(vec![
+        at(35.0),
+        run(36.0, Paused),
+        run(50.0, OutsideWindow),
+        run(80.0, Working),
+        node(81.0, Stage::Draining),
+        at(90.0),
+    ]);
+    story.chunks = vec![first, second];
+    let html = page(&story);
+    for text in [
+        "title=\"settling: 4.0 s\"",
+        "title=\"stopped, not measured: 23 s\"",
+        "title=\"paused: 14 s\"",
+        "title=\"outside the window: 30 s\"",
+        ">not measured</i></div>",
+        "Stood still <b>23 s stopped, 14 s paused, 30 s outside the window</b>",
+    ] {
+        assert!(html.contains(text), "{text}");
+    }
+    assert_eq!(html.matches("title=\"settling").count(), 1);
 }

@@ -9,6 +9,7 @@
 
 mod replica;
 mod votes;
+mod waits;
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -28,6 +29,8 @@ use tokio::task::JoinHandle;
 
 use self::replica::StoppedReplica;
 use self::votes::Votes;
+use self::waits::Then;
+use crate::long_runs::closed_window;
 use crate::referee::snapshot::Snapshot;
 use crate::resume::quick_config;
 use crate::running::{assert_all_home, assert_equal};
@@ -147,6 +150,8 @@ enum Fault {
     /// Somebody changes the same table with a client. A column or an index that a person adds in the middle of a roll that adds
     /// one as well comes before it on some nodes and after it on others: that needs a person again.
     Person(usize),
+    /// Somebody pauses the run twice.
+    Paused(Then),
 }
 
 impl Fault {
@@ -190,6 +195,10 @@ struct Round<'a> {
     without_conversions: Vec<String>,
     converts: bool,
     replica: Option<StoppedReplica>,
+    /// The run is paused or held, or has a window.
+    may_wait: bool,
+    /// It was aborted while it waited.
+    aborted: bool,
 }
 
 async fn random_faults_in_random_migrations() -> Result<Completion, String> {
@@ -253,6 +262,8 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             without_conversions: Vec::new(),
             converts: false,
             replica,
+            may_wait: false,
+            aborted: false,
         };
         // A check that panics must say which seed it was, too.
         let lived = AssertUnwindSafe(round.live(seed, workload)).catch_unwind().await;
@@ -315,6 +326,14 @@ impl<'a> Round<'a> {
 
         let mut arguments = vec!["apply", "--yes", "--accept", "read-only-lifted", "--method", migration.method];
         arguments.extend(migration.statements.iter().flat_map(|sql| ["-e", sql]));
+        let (window, waits) = (closed_window(), dice.below(13));
+        self.may_wait = waits < 5;
+        match [Then::Resumed, Then::Killed, Then::Aborted].get(waits as usize) {
+            Some(then) => faults.push_front((Duration::from_millis(300 + dice.below(2000)), Fault::Paused(*then))),
+            None if waits == 3 => arguments.extend(["--hold-before", "node,swap"]),
+            None if waits == 4 => arguments.extend(["--window", &window]),
+            None => {}
+        }
         let mut said = String::new();
         let done = loop {
             let before = (self.struck, self.healed);
@@ -347,6 +366,7 @@ impl<'a> Round<'a> {
             ("apply", 3..=5) | ("resume", 5) => Some(false),
             // Rows that were changed stay so.
             ("abort", 0) if migration.counter.is_some() => Some(false),
+            (_, 0) if self.aborted && migration.counter.is_some() => Some(false),
             // The command before it was killed before the run began, or after its end.
             (_, 0) if ran.stdout.contains("No run is open") => Some(self.shows(&migration.mark).await),
             ("resume", 0) => Some(true),
@@ -365,7 +385,7 @@ impl<'a> Round<'a> {
         tool.arg("--config").arg(self.config).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
         let tool = tool.spawn().unwrap();
         let pid = Pid::from_raw(tool.id().cast_signed());
-        let ended = tokio::task::spawn_blocking(move || Ran::from(tool.wait_with_output().unwrap()));
+        let mut ended = tokio::task::spawn_blocking(move || Ran::from(tool.wait_with_output().unwrap()));
         while let Some((after, fault)) = faults.front().copied() {
             tokio::time::sleep(after).await;
             if ended.is_finished() {
@@ -375,9 +395,14 @@ impl<'a> Round<'a> {
             self.struck += 1;
             self.tell(format!("{fault:?} after {:.1} s", after.as_secs_f64()));
             self.strike(fault, pid, &ended).await;
+            self.let_go(pid, &ended).await;
         }
-        if let Ok(ran) = tokio::time::timeout(HANGS, ended).await {
-            return Ok(ran.unwrap());
+        let since = Instant::now();
+        while since.elapsed() < HANGS {
+            if let Ok(ran) = tokio::time::timeout(Duration::from_millis(300), &mut ended).await {
+                return Ok(ran.unwrap());
+            }
+            self.let_go(pid, &ended).await;
         }
         let _ = kill(pid, Signal::SIGKILL);
         Err(format!("{} has not ended within {HANGS:?}", arguments[0]))
@@ -427,6 +452,7 @@ impl<'a> Round<'a> {
                     self.tell("no file system can be mounted here");
                 }
             }
+            Fault::Paused(then) => self.pause(then, tool, ended).await,
             Fault::RestartedBalancer => {
                 if let Some(haproxy) = self.sandbox.haproxy() {
                     let _ = haproxy.stop().await;

@@ -88,7 +88,7 @@ async fn the_journal_is_dropped() -> Result<(), Error> {
     first.execute("create table hard_book.t (id int primary key, a int)").await?;
     assert_equal(&sandbox, "hard_book.t").await;
     let sql = "alter table hard_book.t add key k (a)";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("admitted", 1));
     run.signal(Signal::SIGHUP);
     assert_eq!(run.end(), 6);

@@ -34,6 +34,7 @@ mod init;
 mod kept;
 mod lease;
 mod lock_account;
+mod long_runs;
 mod loss;
 mod mcp;
 mod migrate;
@@ -99,6 +100,7 @@ fn areas() -> Vec<Trial> {
         lease::tests(),
         lock_account::tests(),
         chaos::tests(),
+        long_runs::tests(),
         loss::tests(),
         mcp::tests(),
         migrate::tests(),

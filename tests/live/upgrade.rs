@@ -594,6 +594,7 @@ async fn killed_at_every_step() -> Result<(), Error> {
         "health",
     ];
     asks_before_a_node(&site).await?;
+    waits_before_a_node(&site).await;
     let first = steps.iter().map(|step| ("n1", *step));
     let second = ["drain", "stop", "start", "upgrade_tables"].map(|step| ("n2", step));
     let third = ["install", "join", "admit"].map(|step| ("n3", step));
@@ -617,6 +618,19 @@ async fn killed_at_every_step() -> Result<(), Error> {
     site.schema(&["upgrade", "resume"]).expect_code(3);
     assert_bundle(&site);
     Ok(())
+}
+
+/// For its hold, then for its window; and is stopped from elsewhere.
+async fn waits_before_a_node(site: &Site) {
+    let window = crate::long_runs::closed_window();
+    let mut run = Running::start(site, &["run", "--to", new(), "--hold-before", "node", "--window", &window]);
+    let waits = |reason: &'static str| move |event: &Value| event["kind"] == "paused" && event["reason"] == reason;
+    assert!(run.wait_for(waits("hold")));
+    site.schema(&["upgrade", "resume"]).expect_code(0);
+    assert!(run.wait_for(waits("window")));
+    site.schema(&["abort"]).expect_code(0);
+    assert_eq!(run.code(), 3);
+    site.assert_all_on(old()).await;
 }
 
 /// Each node as it was and as it is now, in a folder for one pair of eyes.

@@ -1,0 +1,325 @@
+//! Runs that wait: paused, held, outside their window, throttled, detached, and without their terminal.
+
+mod catch_up;
+
+use std::io::{BufRead, BufReader, Lines};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+
+use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition};
+use crate::sites::backup::{Copy, dump};
+use crate::support::{BINARY, database, program, schema_with, trial, until};
+
+/// The tests of this area.
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("long_runs::a_roll_waits_for_its_holds_and_its_window", holds_and_window),
+        trial("long_runs::a_paused_roll_finishes_its_node_and_is_aborted", paused_and_aborted),
+        trial("long_runs::a_row_change_is_paused_killed_and_resumed_detached", row_change),
+        trial("long_runs::a_copy_is_paused_and_held_before_its_swap", copy),
+        trial("long_runs::a_lost_terminal_kills_no_statement", lost_terminal),
+        trial("long_runs::a_roll_waits_for_a_replica", replica),
+        catch_up::benchmark(),
+    ]
+}
+
+const SOON: Duration = Duration::from_secs(120);
+const INDEX: [&str; 5] = ["apply", "--method", "rsu", "-e", "alter table app.t add index ia (a)"];
+
+/// A window that is days away.
+pub fn closed_window() -> String {
+    let day = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(72);
+    format!("{} 01:00-05:00 UTC", day.strftime("%a"))
+}
+
+/// Makes `app.t`. The configuration waits for a client as long as a test may need it to, and notifies into the file `told`.
+async fn prepared(sandbox: &Sandbox, rows: u32) -> Result<PathBuf, Error> {
+    database(sandbox, "app").await;
+    let first = &sandbox.nodes()[0];
+    first.execute("create table app.t (id int primary key, a int not null)").await?;
+    first.execute(&format!("insert into app.t select seq, 0 from app.seq_1_to_{rows}")).await?;
+    assert_equal(sandbox, "app.t").await;
+    assert_same_rows(sandbox, "app.t").await;
+    let (config, told) = (sandbox.dir().join("long.toml"), sandbox.dir().join("told"));
+    let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    let (before, _) = toml.split_once("[policy]").unwrap();
+    let policy = "[policy]\nmax_stall = '100ms'\ndrain_timeout = '5m'\nsettle = '0s'\n";
+    std::fs::write(&told, "").unwrap();
+    std::fs::write(&config, format!("{before}{policy}[notify]\ncommand = 'cat >> {}'\n", told.display())).unwrap();
+    Ok(config)
+}
+
+/// The program at work. A test that fails leaves none waiting.
+struct Run {
+    child: Child,
+    lines: Option<Lines<BufReader<ChildStdout>>>,
+}
+
+impl Run {
+    fn start(config: &Path, arguments: &[&str]) -> Self {
+        Self::by(program(), config, arguments)
+    }
+
+    fn by(mut command: Command, config: &Path, arguments: &[&str]) -> Self {
+        command.arg("--config").arg(config).args(arguments).args(["--yes", "--format", "ndjson"]);
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        Self { lines: child.stdout.take().map(|stdout| BufReader::new(stdout).lines()), child }
+    }
+
+    /// The next event of this kind.
+    #[track_caller]
+    fn event(&mut self, kind: &str) -> Value {
+        let mut last = Value::Null;
+        for line in self.lines.as_mut().unwrap() {
+            last = serde_json::from_str(&line.unwrap()).unwrap();
+            if last["kind"] == kind {
+                return last;
+            }
+        }
+        panic!("no {kind} before {last}");
+    }
+
+    #[track_caller]
+    fn waits(&mut self, reason: &str, before: &str) -> String {
+        let paused = self.event("paused");
+        assert_eq!([&paused["reason"], &paused["before"]], [reason, before], "{paused}");
+        paused["text"].as_str().unwrap().to_owned()
+    }
+
+    /// Why it ended.
+    #[track_caller]
+    fn ends_with(mut self, code: i32) -> String {
+        let end = self.event("run_finished");
+        assert_eq!(self.child.wait().unwrap().code(), Some(code), "{end}");
+        end["text"].as_str().unwrap().to_owned()
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill(Pid::from_raw(self.child.id().cast_signed()), signal).unwrap();
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[track_caller]
+fn says(config: &Path, arguments: &[&str], code: i32, words: &str) {
+    let ran = schema_with(config, arguments).expect_code(code);
+    let all = format!("{}{}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(all.contains(words), "`{words}` is not in:\n{}{}", ran.stdout, ran.stderr);
+}
+
+/// For each node, whether its definition of the table has these words.
+async fn shown(sandbox: &Sandbox, words: &str) -> Vec<bool> {
+    let mut shown = Vec::new();
+    for node in sandbox.nodes() {
+        node.value("set statement wsrep_sync_wait = 1 for select 1").await.unwrap();
+        shown.push(definition(node, "app.t").await.contains(words));
+    }
+    shown
+}
+
+/// A client in a transaction. The turn of its node waits until it has gone.
+async fn client(sandbox: &Sandbox, node: usize) -> Result<Conn, Error> {
+    let mut client = sandbox.nodes()[node].connect().await?;
+    client.query_drop("create table if not exists app.other (id int primary key)").await.unwrap();
+    client.query_drop(format!("begin; insert into app.other values ({node})")).await.unwrap();
+    Ok(client)
+}
+
+async fn holds_and_window() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 10).await?;
+    let (window, sql) = (closed_window(), "alter table app.t modify a bigint not null");
+    let apply = ["apply", "--method", "rsu", "--hold-before", "node", "--window", &window, "-e", sql];
+    says(
+        config,
+        &[&apply[..], &["--dry-run"]].concat(),
+        0,
+        "01:00 UTC, at worst: statement 1 on n1, statement 1 on n2",
+    );
+    says(config, &["apply", "--window", "Mon 01:00-02:00 Europe/Nowhere", "-e", sql], 2, "no time zone");
+
+    let mut run = Run::start(config, &apply);
+    run.waits("hold", "statement 1 on n1");
+    let told = || std::fs::read_to_string(sandbox.dir().join("told")).unwrap();
+    until("the hold is notified", SOON, async || told().contains("Held before statement 1 on n1")).await;
+    schema_with(config, &["resume"]).expect_code(0);
+    run.waits("window", "statement 1 on n1");
+    // Nothing is in force before the first window.
+    assert_all_home(&sandbox).await;
+    says(config, &["resume"], 3, "--ignore-window");
+    says(config, &["resume", "--ignore-window"], 0, "goes on");
+    let text = run.waits("hold", "statement 1 on n2");
+    assert!(["different schemas", "Guards", "slave_type_conversions"].iter().all(|it| text.contains(it)), "{text}");
+    assert_eq!(shown(&sandbox, "bigint").await, [true, false, false]);
+    says(config, &["status"], 0, "modify column on app.t yes no no");
+    says(config, &["apply", "-e", "create table app.u (id int primary key)"], 3, "Held before statement 1 on n2");
+
+    // Whoever takes it over keeps its holds.
+    drop(run);
+    let mut run = Run::start(config, &["resume", "--ignore-window"]);
+    for node in ["n2", "n3"] {
+        run.waits("hold", &format!("statement 1 on {node}"));
+        says(config, &["resume"], 0, "goes on");
+        run.event("resumed");
+    }
+    run.ends_with(0);
+    assert_eq!(shown(&sandbox, "bigint").await, [true; 3]);
+    assert_all_home(&sandbox).await;
+    says(config, &["report"], 0, "class=\"rest-paused\"");
+    Ok(())
+}
+
+async fn paused_and_aborted() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 10).await?;
+    says(config, &["pause"], 0, "No run is in progress");
+    let client = client(&sandbox, 0).await?;
+    let mut run = Run::start(config, &INDEX);
+    run.event("drain_started");
+    for _ in 0..2 {
+        says(config, &["pause"], 0, "finishes its present step");
+    }
+    client.disconnect().await.unwrap();
+    run.waits("pause", "statement 1 on n2");
+    assert_all_home(&sandbox).await;
+    assert_eq!(shown(&sandbox, "ia a").await, [true, false, false]);
+    says(config, &["abort"], 0, "Rolled back");
+    assert!(run.ends_with(6).contains("Stopped by `schema abort`"));
+    assert_eq!(shown(&sandbox, "ia a").await, [false; 3]);
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn row_change() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 30_000).await?;
+    let first = &sandbox.nodes()[0];
+    // With a trigger the chunks are not tried first.
+    first.execute("create trigger app.any before delete on app.t for each row do 0").await?;
+    assert_equal(&sandbox, "app.t").await;
+    let changed =
+        async || first.value("set statement wsrep_sync_wait = 1 for select sum(a) from app.t").await.unwrap().unwrap();
+    let mut run = Run::start(config, &["apply", "--throttle", "1%", "-e", "update app.t set a = a + 1"]);
+    run.event("rows_started");
+    says(config, &["pause"], 0, "A part of the rows may have changed");
+    run.waits("pause", "the next chunk of statement 1");
+    let before = changed().await;
+    assert!((1..30_000).contains(&before.parse::<u32>().unwrap()), "{before}");
+    says(config, &["status"], 0, "begun begun begun");
+    assert_eq!(changed().await, before);
+
+    drop(run);
+    let id = schema_with(config, &["resume", "--detach"]).expect_code(0).stdout;
+    says(config, &["throttle", "100%"], 0, &format!("Run {} changes and copies rows 100%", id.trim()));
+    schema_with(config, &["status", "--follow"]).expect_code(0);
+    says(config, &["history", id.trim()], 0, " done ");
+    assert_eq!(first.value("select concat(min(a), max(a)) from app.t").await?.as_deref(), Some("11"));
+    // What is refused is refused on the terminal, with its exit code.
+    says(config, &["apply", "--detach", "-e", "drop table app.t"], 3, "destroys data");
+    Ok(())
+}
+
+async fn copy() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 100_000).await?;
+    let sql = "alter table app.t add column b int";
+    let mut run =
+        Run::start(config, &["apply", "--method", "pt-osc", "--throttle", "1%", "--hold-before", "swap", "-e", sql]);
+    run.event("ddl_started");
+    says(config, &["pause"], 0, "The copy and its triggers stay");
+    run.waits("pause", "the next chunk of statement 1");
+    // A stop would throw the copy away.
+    run.signal(Signal::SIGHUP);
+    says(config, &["throttle", "100%"], 0, "100%");
+    says(config, &["resume"], 0, "goes on");
+    run.waits("hold", "the swap of statement 1");
+    assert_eq!(shown(&sandbox, "b int").await, [false; 3]);
+    sandbox.nodes()[1].execute("insert into app.t values (0, 7)").await?;
+    says(config, &["resume"], 0, "goes on");
+    run.ends_with(0);
+    assert_eq!(shown(&sandbox, "b int").await, [true; 3]);
+    assert_eq!(
+        sandbox.nodes()[0].value("select concat(count(*), sum(a)) from app.t").await?.as_deref(),
+        Some("1000017")
+    );
+    Ok(())
+}
+
+async fn lost_terminal() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 10).await?;
+    let by_env = |option: &str| {
+        let mut command = Command::new("env");
+        command.args([option, BINARY]).env_remove("MYSQL_PWD");
+        command
+    };
+    let during_the_turn_of = async |node: usize, option: &str, arguments: &[&str], happens: fn(&mut Run)| {
+        let client = client(&sandbox, node).await.unwrap();
+        let mut run = Run::by(by_env(option), config, arguments);
+        run.event("drain_started");
+        happens(&mut run);
+        client.disconnect().await.unwrap();
+        run
+    };
+    let hang_up = |run: &mut Run| run.signal(Signal::SIGHUP);
+    let run = during_the_turn_of(0, "--default-signal=HUP", &INDEX, hang_up).await;
+    assert!(run.ends_with(6).contains("Stopped by SIGHUP"));
+    assert_eq!(shown(&sandbox, "ia a").await, [true, false, false]);
+
+    let close = |run: &mut Run| run.lines = None;
+    let mut run = during_the_turn_of(1, "--default-signal=HUP", &["resume"], close).await;
+    assert_eq!(run.child.wait().unwrap().code(), Some(6));
+    assert_eq!(shown(&sandbox, "ia a").await, [true, true, false]);
+    says(config, &["history", "-n", "1"], 0, "its output was closed");
+    says(config, &["abort", "--yes"], 0, "Rolled back");
+
+    // As under nohup.
+    let run = during_the_turn_of(0, "--ignore-signal=HUP", &INDEX, hang_up).await;
+    run.ends_with(0);
+    assert_eq!(shown(&sandbox, "ia a").await, [true; 3]);
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn replica() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 10).await?;
+    let source = &sandbox.nodes()[2];
+    let copy = Copy::of(&dump(source).await, 101).await;
+    copy.follow(&sandbox, source).await;
+    let mut replica = copy.node().connect().await?;
+    let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
+    replica.query_drop(format!("SET PASSWORD = PASSWORD('{}')", password.trim())).await.unwrap();
+    replica.query_drop("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 3600; START SLAVE").await.unwrap();
+    source.execute("update app.t set a = 1").await?;
+    loop {
+        let status: mysql_async::Row = replica.query_first("SHOW SLAVE STATUS").await.unwrap().unwrap();
+        if status.get::<Option<u64>, _>("Seconds_Behind_Master").flatten() > Some(1) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let mut run = Run::start(config, &[&INDEX[..], &["--max-replica-lag", "1s"]].concat());
+    let waiting = run.event("waiting").to_string();
+    assert!(waiting.contains(&format!(":{} is more than 1.0 s behind", copy.node().port())), "{waiting}");
+    assert_all_home(&sandbox).await;
+    assert_eq!(shown(&sandbox, "ia a").await, [false; 3]);
+    replica.query_drop("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE").await.unwrap();
+    run.ends_with(0);
+    Ok(())
+}
