@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Address, BalancerSettings, Login};
 use crate::plan::Policy;
+use crate::run::pacing::Pacing;
 
 /// Everything that a command may need to know about its surroundings.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +27,8 @@ pub struct Settings {
     pub timeouts: Timeouts,
     /// `[policy]`.
     pub policy: Policy,
+    /// `window` and `max_replica_lag` of `[policy]`. A plan does not rest on them.
+    pub pacing: Pacing,
     /// Every `[[balancer]]`, in order.
     pub balancers: Vec<BalancerSettings>,
     /// `[upgrade]`.

@@ -145,7 +145,7 @@ async fn plan_and_run(
         return Ok(resumed.map_or(idle, Outcome::Ran));
     }
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
-    let pacing = Pacing { throttle: args.throttle, ..args.pacing.over(Pacing::default()) };
+    let pacing = Pacing { throttle: args.throttle, ..args.pacing.over(settings.pacing.clone()) };
     let ending = run_paced((planned, pacing), &options, connector, settings, global, view).await?;
     Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
 }
@@ -210,7 +210,7 @@ pub(crate) async fn run_planned(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
-    run_paced((planned, Pacing::default()), options, connector, settings, global, view).await
+    run_paced((planned, settings.pacing.clone()), options, connector, settings, global, view).await
 }
 
 async fn run_paced(

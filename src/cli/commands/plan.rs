@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
+use crate::cli::pacing::PacingArgs;
 use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, beside};
@@ -14,6 +15,7 @@ use crate::ddl::model::Catalog;
 use crate::ddl::{ServerProfile, Term};
 use crate::engine::commands::calibrate::calibrate;
 use crate::engine::planner::{self, Planned, unreadable};
+use crate::engine::runtime::pacer;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
@@ -46,6 +48,8 @@ pub(crate) struct Args {
     /// Measure first how fast the nodes work, on scratch tables that are not replicated: 5 to 30 s.
     #[arg(long, conflicts_with = "server_version")]
     calibrate: bool,
+    #[command(flatten)]
+    pacing: PacingArgs,
     /// How to print it.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -144,6 +148,8 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
     let (planned, run) =
         tokio::join!(planner::plan(&connector, &settings, &request), engine::open_run(&connector, &settings));
     let mut planned = planned.inspect_err(|_| output::note_open(&run))?;
+    let pacing = args.pacing.over(settings.pacing.clone());
+    planned.findings.extend(pacer::findings_of(&planned.plan, &pacing, &connector).await?);
     // A journal that cannot be read is reported by whoever wants to write to it.
     let run = run.ok().flatten();
     if let Some(run) = &run {

@@ -145,7 +145,7 @@ async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     if args.format == Format::Human {
         output::note_open(&upgrader.open_run().await);
     }
-    let options = args.destination.added_to(Options::default());
+    let options = args.destination.added_to(Options { pacing: settings.pacing.clone(), ..Options::default() });
     let plan = upgrader.plan(&options).await?;
     let pacing = upgrader.pacing(&plan, &options.pacing).await?;
     let verdict = plan.verdict().max(worst(&pacing));
@@ -187,7 +187,8 @@ async fn upgrade(
         };
         let settings = global.settings_to_change(command, instead, &args.connection)?;
         global.recorder.announce("upgrade", &settings);
-        let options = Options { ignore_window: window.ignore_window, ..args.options()? };
+        let options =
+            Options { ignore_window: window.ignore_window, pacing: settings.pacing.clone(), ..args.options()? };
         let connector = global.connect(&settings).await?;
         if destination.is_none()
             && let Some(text) = release(window, &connector, &settings).await?

@@ -15,6 +15,7 @@ use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSo
 use crate::lint::LintConfig;
 use crate::migration::Framework;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
+use crate::run::pacing::{Pacing, Window};
 
 /// The configuration file when none is named.
 const DEFAULT_FILE: &str = "schema.toml";
@@ -141,6 +142,7 @@ impl Source<'_> {
             tls: self.tls(&file.cluster, args, &options.1)?,
             timeouts: self.timeouts(&file.cluster, args)?,
             policy: self.policy(&file.policy)?,
+            pacing: self.pacing(&file.policy)?,
             balancers: file
                 .balancer
                 .into_iter()
@@ -312,6 +314,18 @@ impl Source<'_> {
             return Err(ConfigError::typed("A timeout of 0 would stop everything at once."));
         }
         Ok(Timeouts { connect, query })
+    }
+
+    fn pacing(&self, policy: &file::Policy) -> Result<Pacing, ConfigError> {
+        let window = |text: &Text| {
+            text.get_ref().parse::<Window>().map_err(|why| self.error(text.span(), format!("`window`: {why}")))
+        };
+        let lag = |text: &Text| self.duration("max_replica_lag", Some(text), Duration::ZERO);
+        Ok(Pacing {
+            window: policy.window.as_ref().map(window).transpose()?,
+            max_replica_lag: policy.max_replica_lag.as_ref().map(lag).transpose()?,
+            ..Pacing::default()
+        })
     }
 
     fn policy(&self, policy: &file::Policy) -> Result<Policy, ConfigError> {

@@ -110,7 +110,7 @@ pub(super) async fn apply_for(
     sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
-    begin((plan, Pacing::default()), connector, settings, request, around, sink, signals).await
+    begin((plan, settings.pacing.clone()), connector, settings, request, around, sink, signals).await
 }
 
 async fn begin(
