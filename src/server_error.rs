@@ -26,6 +26,7 @@ pub(crate) const SYNTAX_ERROR: u16 = 1149;
 pub(crate) const ERROR_DURING_COMMIT: u16 = 1180;
 pub(crate) const UNKNOWN_SYSTEM_VARIABLE: u16 = 1193;
 pub(crate) const LOCK_WAIT_TIMEOUT: u16 = 1205;
+pub(crate) const WRONG_ARGUMENTS: u16 = 1210;
 /// Also: certification let another transaction win, or a statement in TOI ended it.
 pub(crate) const LOCK_DEADLOCK: u16 = 1213;
 pub(crate) const SPECIFIC_ACCESS_DENIED_ERROR: u16 = 1227;

@@ -112,10 +112,10 @@ pub struct Upgrade {
     pub hosts: BTreeMap<String, String>,
     /// What can be done while the node still serves, such as fetching the packages; may be empty.
     pub prepare: String,
-    /// Stops the server.
-    pub stop: String,
-    /// Installs `{version}`.
-    pub install: String,
+    /// Stops the server; `None` for the host's service manager.
+    pub stop: Option<String>,
+    /// Installs `{version}`; `None` for the host's package manager.
+    pub install: Option<String>,
     /// Runs after the installation; may be empty.
     pub configure: String,
     /// Fails when the new binaries would not accept the configuration; may be empty.
@@ -137,11 +137,11 @@ pub struct Upgrade {
     /// The folder in which the nodes' states are kept.
     pub bundles: PathBuf,
     /// Starts the server. `{join_options}` are the provider options with which it comes back quickly.
-    pub start: String,
+    pub start: Option<String>,
     /// Whether a run shortens the group communication's timers until it ends.
     pub quick_timers: bool,
     /// Runs once the server is up.
-    pub upgrade_tables: String,
+    pub upgrade_tables: Option<String>,
     /// How long a node stays back in service before the next one.
     pub settle: Duration,
     /// How long one command may take.
@@ -154,8 +154,8 @@ impl Default for Upgrade {
             shell: "ssh {host}".into(),
             hosts: BTreeMap::new(),
             prepare: String::new(),
-            stop: "systemctl stop mariadb".into(),
-            install: "apt-get install -y --allow-downgrades mariadb-server={version}".into(),
+            stop: None,
+            install: None,
             configure: String::new(),
             check_config: String::new(),
             offered: String::new(),
@@ -166,9 +166,9 @@ impl Default for Upgrade {
             expected_away: Duration::from_secs(120),
             join_timeout: Duration::from_secs(3600),
             bundles: PathBuf::from("."),
-            start: "systemctl start mariadb".into(),
+            start: None,
             quick_timers: true,
-            upgrade_tables: "mariadb-upgrade --skip-write-binlog".into(),
+            upgrade_tables: None,
             settle: Duration::from_secs(60),
             command_timeout: Duration::from_secs(1800),
         }

@@ -119,6 +119,8 @@ impl Shell {
             return Outcome::NotReached("the shell of [upgrade] is empty".to_owned());
         };
         let spawned = tokio::process::Command::new(program)
+            // Its question for a passphrase or a host key would stop it: the terminal belongs to another process group.
+            .args(is_ssh(program).then_some("-oBatchMode=yes"))
             .args(rest)
             .arg(command.for_shell(values))
             .stdin(Stdio::null())
@@ -164,7 +166,8 @@ impl Shell {
             Some(Ok(status)) => match status.code() {
                 Some(0) => Outcome::Succeeded,
                 Some(255) if is_ssh(program) => {
-                    Outcome::NotReached("ssh ended with status 255, which is its own or the command's".to_owned())
+                    Outcome::NotReached("ssh ended with status 255, which is its own or the command's. It needs a key in an agent, and a known host key"
+.to_owned())
                 }
                 Some(code) => Outcome::Failed(code),
                 None => Outcome::NotReached(format!("{program} was ended by a signal")),

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
-use super::series::{Jump, crosses_redo_format, jump};
+use super::series::{Jump, jump};
 use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
-use super::{ProviderVersion, known_bugs, packages, quorum as votes};
+use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes};
 use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, nodes_by, on_nodes, seen_node, seen_nodes};
 use crate::run::Direction;
 
 /// All checks, in the order in which a person reads them.
 pub(super) fn all(subject: &Subject) -> Vec<Check> {
-    vec![
+    let mut checks = vec![
         nodes_healthy(subject),
         members(subject),
         versions(subject),
@@ -36,7 +36,9 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         own_host(subject),
         disk(subject),
         backup(subject),
-    ]
+    ];
+    checks.extend(next_series::checks(subject));
+    checks
 }
 
 /// The check that counts the members: it has a line of its own.
@@ -105,21 +107,7 @@ fn target(subject: &Subject) -> Check {
     for from in subject.from() {
         let refused = match (jump(from, to), subject.direction) {
             (Jump::None | Jump::Minor, Direction::Forward) | (Jump::None | Jump::Back, Direction::Back) => continue,
-            // What happens to the first node was never tried on real servers: its account tables get other columns and
-            // other rows than those of the nodes still to come, and its settings other defaults.
-            (Jump::Series, Direction::Forward) => {
-                format!(
-                    "From {from} to {to} is a step to another series. This program upgrades within one series only: it \
-                     could not distinguish intended changes from damage, and there is no way back. Follow MariaDB's \
-                     upgrade page."
-                )
-            }
-            (Jump::TooFar, Direction::Forward) => {
-                format!(
-                    "From {from} to {to} is a larger step than mixed versions support. Upgrade to the series in \
-                     between first."
-                )
-            }
+            (Jump::Series | Jump::TooFar, Direction::Forward) => continue,
             (Jump::Back | Jump::BackOverSeries, Direction::Forward) => {
                 format!("{to} is older than {from}. Use --rollback if that is meant.")
             }
@@ -132,7 +120,14 @@ fn target(subject: &Subject) -> Check {
     }
     let from: Vec<String> = subject.from().iter().map(ToString::to_string).collect();
     let from = if from.is_empty() { "the installed version".to_owned() } else { from.join(", ") };
-    Check::pass(code, format!("From {from} to {to}, within one series."))
+    let within = if subject.from().iter().all(|from| from.series() == to.series()) { "within one" } else { "another" };
+    Check::pass(
+        code,
+        format!(
+            "From {from} to {}, {within} series.",
+            if subject.target.is_series() { subject.target.text.clone() } else { to.to_string() }
+        ),
+    )
 }
 
 fn provider(subject: &Subject) -> Check {
@@ -292,7 +287,7 @@ fn transfer(subject: &Subject) -> Check {
             TransferForecast::Unknown => unknown.push(name.as_str()),
         }
     }
-    let crosses = subject.from().iter().any(|from| crosses_redo_format(*from, subject.target.version));
+    let crosses = subject.from().iter().any(|from| from.series() != subject.target.version.series());
     if !full.is_empty() {
         let window = shortest.map_or(String::new(), |seconds| format!("about {seconds:.0} s of writes"));
         let text = format!(

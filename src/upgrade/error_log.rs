@@ -189,7 +189,10 @@ fn from_last_start(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn judge(line: &str) -> Option<BadLine> {
-    if ORDINARY.iter().any(|ordinary| line.contains(ordinary)) {
+    // Of an option with the prefix `loose-` the server says the same words, and starts.
+    let is_loose =
+        line.contains("[Warning]") && (line.contains("unknown variable '") || line.contains("unknown option '"));
+    if is_loose || ORDINARY.iter().any(|ordinary| line.contains(ordinary)) {
         return None;
     }
     let bad = |severity, name: &str, meaning: &str| BadLine {
@@ -210,6 +213,14 @@ mod tests {
 
     const FULL: &str = include_str!("../../fixtures/upgrade/logs/full.log");
     const INCREMENTAL: &str = include_str!("../../fixtures/upgrade/logs/incremental.log");
+
+    #[test]
+    fn an_unknown_option_is_bad_only_where_it_is_an_error() {
+        let bad = |level: &str| {
+            read(&format!("2026-01-01 10:00:00 0 [{level}] mariadbd: unknown variable 'loose-x=1'")).bad.len()
+        };
+        assert_eq!((bad("Warning"), bad("ERROR")), (0, 1));
+    }
 
     #[test]
     fn tells_an_incremental_transfer_from_a_full_one() {

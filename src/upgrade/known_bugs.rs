@@ -181,7 +181,6 @@ const REMOVED: &[RemovedOption] = &[
     RemovedOption { name: "wsrep_strict_ddl", removed_in: v(10, 7, 0), advice: "write wsrep_mode=STRICT_REPLICATION" },
     RemovedOption { name: "wsrep_replicate_myisam", removed_in: v(10, 7, 0), advice: "write wsrep_mode=REPLICATE_MYISAM" },
     RemovedOption { name: "innodb_change_buffer_max_size", removed_in: v(11, 0, 0), advice: LEAVE_OUT },
-    RemovedOption { name: "innodb_buffer_pool_in_core_dump", removed_in: v(11, 0, 0), advice: LEAVE_OUT },
     RemovedOption { name: "debug_no_thread_alarm", removed_in: v(11, 0, 0), advice: LEAVE_OUT },
     RemovedOption { name: "max_tmp_tables", removed_in: v(11, 0, 0), advice: LEAVE_OUT },
     RemovedOption { name: "old_alter_table", removed_in: v(11, 0, 0), advice: LEAVE_OUT },

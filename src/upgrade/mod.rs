@@ -1,4 +1,4 @@
-//! A minor-version rolling upgrade, thought through without touching anything: what is known about versions, what
+//! A rolling upgrade, thought through without touching anything: what is known about versions, what
 //! must hold before a node is taken, what a node's error log says, and the order in which the steps happen.
 //!
 //! `docs/upgrade.md` is the page to this room. The engine carries the steps out.
@@ -9,6 +9,7 @@ mod error_log;
 mod gcache;
 mod known_bugs;
 mod machine;
+mod next_series;
 mod packages;
 mod plan;
 mod provider;
@@ -28,13 +29,14 @@ pub(crate) use gcache::TransferForecast;
 pub(crate) use machine::{
     Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
 };
+pub(crate) use next_series::Inventory;
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::spares;
 pub(crate) use render::human;
 pub(crate) use series::needs_what_fails;
-pub(crate) use settings::OwnSettings;
+pub(crate) use settings::{OwnSettings, changed_variables};
 pub(crate) use shutdown::{End, Process, end};
 pub(crate) use surroundings::Surroundings;
 pub(crate) use target::{Runs, Target};
-pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, slow_timers, timers_as_option};
+pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, slow_timers, timers_as_option, timers_as_variables};

@@ -15,7 +15,7 @@ pub(super) fn revision(subject: &Subject) -> Check {
     let runs = |node: &NodeFacts| target.runs_on(&node.version_text);
     let unknown: Vec<&str> =
         subject.seen().filter(|(_, node)| runs(node) == Runs::Unknown).map(|(name, _)| name).collect();
-    if unknown.is_empty() {
+    if unknown.is_empty() || target.restart {
         return Check::pass(REVISION, "The version of a node shows whether it runs the target.");
     }
     let numbers = target.version;
@@ -34,10 +34,22 @@ pub(super) fn revision(subject: &Subject) -> Check {
 pub(super) fn offered(subject: &Subject) -> Check {
     let code = "packages-offer-it";
     let target = subject.target;
+    if subject.pending.is_empty() || target.restart {
+        return Check::pass(code, "Nothing is to be installed.");
+    }
+    if target.is_series() {
+        let text = format!(
+            "No release of {target} is known to be offered on every host. Add its packages to their sources, or name one."
+        );
+        return Check::fail(code, text);
+    }
+    if !subject.around.available.is_empty() {
+        return available(code, subject);
+    }
     let offers: Vec<(&String, &String)> =
         subject.pending.iter().filter_map(|node| Some((node, subject.around.offered.get(node)?))).collect();
     if offers.is_empty() {
-        return Check::pass(code, "Not checked: [upgrade] has no `offered` command, or nothing is to be installed.");
+        return Check::warn(code, "Not checked: [upgrade] has an `install` command, and no `offered` command.");
     }
     let describe = |found: Vec<&(&String, &String)>, verb: &str| -> Vec<String> {
         found.into_iter().map(|(node, text)| format!("{node} {verb} `{text}`")).collect()
@@ -72,4 +84,22 @@ pub(super) fn offered(subject: &Subject) -> Check {
         );
     }
     Check::pass(code, format!("The packages offer {target}."))
+}
+
+/// Whether each host's package manager knows the target.
+fn available(code: &str, subject: &Subject) -> Check {
+    let target = subject.target;
+    let is_it = |offer: &Target| {
+        offer.version == target.version && (target.revision.is_none() || offer.revision == target.revision)
+    };
+    let lacks = |node: &&String| !subject.around.available.get(*node).is_some_and(|offers| offers.iter().any(is_it));
+    let lacking: Vec<&str> = subject.pending.iter().filter(lacks).map(String::as_str).collect();
+    if lacking.is_empty() {
+        return Check::pass(code, format!("The packages offer {target}."));
+    }
+    let text = format!(
+        "The package lists of {} do not have {target}. If they are only old, accept this: the run fetches them before it stops a node.",
+        lacking.join(", ")
+    );
+    Check::fail(code, text).acceptable()
 }

@@ -12,7 +12,8 @@ use crate::run::Direction;
 pub(crate) fn human(plan: &UpgradePlan) -> String {
     let mut text = String::new();
     let verb = if plan.direction == Direction::Back { "Rollback" } else { "Upgrade" };
-    let _ = writeln!(text, "{verb} to {}", plan.target.text);
+    let _ =
+        if plan.target.restart { writeln!(text, "Restart") } else { writeln!(text, "{verb} to {}", plan.target.text) };
     let width = plan.nodes.iter().map(|node| node.name.len()).max().unwrap_or(0);
     for (index, node) in plan.nodes.iter().enumerate() {
         let _ = writeln!(text, "  {}. {:width$}  {}", index + 1, node.name, line(plan, node));
@@ -55,12 +56,17 @@ fn line(plan: &UpgradePlan, node: &NodePlan) -> String {
         None => "runs the target already",
         Some(Step::Join) => "runs the target; tables and settings are verified",
         Some(Step::Check) => match node.transfer {
-            TransferForecast::Incremental => "upgrade; expected back by incremental transfer",
-            TransferForecast::Full => "upgrade; expected back by FULL transfer",
-            TransferForecast::Unknown => "upgrade; how it will come back is not known",
+            TransferForecast::Incremental => "expected back by incremental transfer",
+            TransferForecast::Full => "expected back by FULL transfer",
+            TransferForecast::Unknown => "how it will come back is not known",
         },
         Some(_) => "was left half-way; installed again",
     };
+    let verb = match node.begin {
+        Some(Step::Check) if plan.target.restart => "restart; ",
+        Some(Step::Check) => "upgrade; ",
+        _ => "",
+    };
     let writer = if node.writer { " (current writer, so it comes last)" } else { "" };
-    format!("{version}: {action}{writer}")
+    format!("{version}: {verb}{action}{writer}")
 }

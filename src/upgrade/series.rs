@@ -52,17 +52,22 @@ pub(super) fn jump(from: ServerVersion, to: ServerVersion) -> Jump {
     if neighbours || DOCUMENTED.contains(&(from.series(), to.series())) { Jump::Series } else { Jump::TooFar }
 }
 
-/// Whether the two versions write redo logs of different formats (10.8 changed it): a server cannot start on files
-/// of the earlier format unless it was shut down cleanly, and a full state transfer across the boundary fails.
-pub(super) fn crosses_redo_format(from: ServerVersion, to: ServerVersion) -> bool {
-    let boundary = ServerVersion::new(10, 8, 0);
-    (from < boundary) != (to < boundary)
+/// The series from one version to another by steps that are documented: `10.11, 11.4, 11.8`. `None` where there is no such path.
+pub(super) fn path(from: ServerVersion, to: ServerVersion) -> Option<String> {
+    let mut all = vec![from.series()];
+    while let Some(at) = all.last().copied().filter(|at| *at != to.series()) {
+        let neighbour = SERIES.iter().skip_while(|series| **series != at).nth(1);
+        let documented = DOCUMENTED.iter().filter(|(begin, _)| *begin == at).map(|(_, end)| end);
+        all.push(*documented.chain(neighbour).filter(|next| **next <= to.series()).max()?);
+    }
+    Some(all.iter().map(|(major, minor)| format!("{major}.{minor}")).collect::<Vec<_>>().join(", "))
 }
 
-/// Whether a node must not be begun because it may need a full transfer, and between these versions there is none.
+/// Whether a node must not be begun because it may need a full transfer, and MariaDB supports none between series:
+/// the joiner gets files that were not closed cleanly, and 10.8 has changed their redo log.
 /// `from` is what it runs; what is not known is taken as the worst.
 pub(crate) fn needs_what_fails(expected: TransferForecast, from: Option<ServerVersion>, to: ServerVersion) -> bool {
-    expected != TransferForecast::Incremental && from.is_none_or(|from| crosses_redo_format(from, to))
+    expected != TransferForecast::Incremental && from.is_none_or(|from| from.series() != to.series())
 }
 
 #[cfg(test)]
@@ -70,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_transfer_over_the_redo_format_is_not_begun() {
+    fn a_full_transfer_between_series_is_not_begun() {
         use TransferForecast::{Full, Incremental, Unknown};
         let (old, new) = (ServerVersion::new(10, 6, 20), ServerVersion::new(10, 11, 19));
         for (expected, from, fails) in [
@@ -82,6 +87,14 @@ mod tests {
         ] {
             assert_eq!(needs_what_fails(expected, from, new), fails, "{expected:?} {from:?}");
         }
+    }
+
+    #[test]
+    fn a_path_takes_the_longest_documented_steps() {
+        let path = |from: &str, to: &str| path(from.parse().unwrap(), to.parse().unwrap());
+        assert_eq!(path("10.11.19", "11.8.9").unwrap(), "10.11, 11.4, 11.8");
+        assert_eq!(path("10.5.29", "10.11.19").unwrap(), "10.5, 10.6, 10.11");
+        assert_eq!(path("11.8.9", "14.2.1"), None);
     }
 
     #[test]

@@ -102,7 +102,40 @@ impl OwnSettings {
 }
 
 fn is_watched(name: &str) -> bool {
-    (name.starts_with("wsrep_") && !EXPECTED.contains(&name)) || OTHERS.contains(&name)
+    // From 11.4 on a plugin may show each option of the provider as a variable.
+    name.starts_with("wsrep_") && !name.starts_with("wsrep_provider_") && !EXPECTED.contains(&name)
+        || OTHERS.contains(&name)
+}
+
+/// What differs between two readings of all variables, one phrase each. Left out is what moves by itself, or by the run.
+pub(crate) fn changed_variables(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+    const MOVING: &[&str] = &[
+        "auto_increment_increment",
+        "auto_increment_offset",
+        "gtid_binlog_pos",
+        "gtid_binlog_state",
+        "gtid_current_pos",
+        "gtid_slave_pos",
+        "wsrep_start_position",
+        "evs.join_retrans_period",
+        "evs.keepalive_period",
+        "pc.wait_prim",
+        "evs.causal_keepalive_period",
+    ];
+    let with_options = |variables: &BTreeMap<String, String>| -> BTreeMap<String, String> {
+        let options = variables.get("wsrep_provider_options").into_iter().flat_map(|all| all.split(';'));
+        let options = options
+            .filter_map(|option| option.split_once('='))
+            .map(|(name, value)| (name.trim().into(), value.trim().into()));
+        variables.clone().into_iter().filter(|(name, _)| !name.starts_with("wsrep_provider_")).chain(options).collect()
+    };
+    let (before, after) = (with_options(before), with_options(after));
+    let phrase = |(name, now): (&String, &String)| {
+        let then = before.get(name).filter(|then| *then != now && !MOVING.contains(&name.as_str()))?;
+        let is_secret = ["password", "auth", "secret", "token", "filekey"].iter().any(|word| name.contains(word));
+        Some(if is_secret { name.clone() } else { format!("{name} from `{then}` to `{now}`") })
+    };
+    after.iter().filter_map(phrase).collect()
 }
 
 #[cfg(test)]
@@ -126,6 +159,20 @@ mod tests {
         );
         let names: Vec<String> = before.changes(&after).into_iter().map(|found| found.name).collect();
         assert_eq!(names, ["wsrep_mode", "wsrep_provider_options: pc.weight", "wsrep_slave_threads"]);
+    }
+
+    #[test]
+    fn a_restart_shows_what_has_changed_and_no_secret() {
+        let variables = |number: u8| -> BTreeMap<String, String> {
+            let options = format!("evs.keepalive_period = PT{number}S; gcache.size = {number}G; pc.weight = 1");
+            let plain = ["gtid_binlog_pos", "max_connections", "report_password"]
+                .map(|name| (name.to_owned(), number.to_string()));
+            plain.into_iter().chain([("wsrep_provider_options".to_owned(), options)]).collect()
+        };
+        assert_eq!(
+            changed_variables(&variables(1), &variables(2)),
+            ["gcache.size from `1G` to `2G`", "max_connections from `1` to `2`", "report_password"]
+        );
     }
 
     #[test]

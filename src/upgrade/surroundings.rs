@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ProviderVersion;
+use super::{Inventory, ProviderVersion, Target};
 
 /// What is known besides the nodes' own words.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +30,10 @@ pub(crate) struct Surroundings {
     pub host_names: BTreeMap<String, String>,
     /// By node: what its packages offer.
     pub offered: BTreeMap<String, String>,
+    /// By node: every version that its package manager has, where that installs.
+    pub available: BTreeMap<String, Vec<Target>>,
+    /// What the cluster holds that another series treats in another way, or why that is unknown.
+    pub inventory: Result<Inventory, String>,
     /// By node: free space where the server keeps its data, in bytes.
     pub free_bytes: BTreeMap<String, u64>,
     /// By node: the provider that it ran before the last upgrade, when the journal knows.
@@ -61,6 +65,8 @@ impl Default for Surroundings {
             host_trouble: BTreeMap::new(),
             host_names: BTreeMap::new(),
             offered: BTreeMap::new(),
+            available: BTreeMap::new(),
+            inventory: Err("not checked".to_owned()),
             free_bytes: BTreeMap::new(),
             earlier_provider: BTreeMap::new(),
             half_done: Vec::new(),

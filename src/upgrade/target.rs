@@ -1,5 +1,6 @@
 //! The version that an upgrade goes to, as a package manager and as a server call it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,9 @@ pub struct Target {
     /// (`2`), the revision of a package (`0+deb12u1`, `1.el9`). `None` where the three numbers are all that is wanted.
     #[serde(default)]
     pub revision: Option<String>,
+    /// Nothing is installed: the nodes have this version, and are only restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart: bool,
 }
 
 /// Whether a server runs a target.
@@ -31,14 +35,30 @@ pub(crate) enum Runs {
     Yes,
     /// It runs another version, or another release or package revision of this one.
     No,
-    /// The three numbers agree, and of the revision that was asked for it says nothing.
+    /// The three numbers agree. Of the revision that was asked for, or of a restart, they say nothing.
     Unknown,
 }
 
 impl Target {
     /// Three numbers and nothing else.
     pub fn numbers(version: ServerVersion) -> Self {
-        Self { text: version.to_string(), version, revision: None }
+        Self { text: version.to_string(), version, revision: None, restart: false }
+    }
+
+    /// The newest release of a series such as `11.8` that every host offers, or else the bare series. `None` for any other text.
+    pub(crate) fn of_series(text: &str, available: &BTreeMap<String, Vec<Self>>) -> Option<Self> {
+        let (major, minor) = text.trim().split_once('.')?;
+        let first = ServerVersion::new(major.parse().ok()?, minor.parse().ok()?, 0);
+        let everywhere =
+            |version: &ServerVersion| available.values().all(|all| all.iter().any(|one| one.version == *version));
+        let versions = available.values().flatten().map(|offer| offer.version);
+        let newest = versions.filter(|version| version.series() == first.series()).filter(everywhere).max();
+        Some(newest.map_or_else(|| Self { text: text.trim().to_owned(), ..Self::numbers(first) }, Self::numbers))
+    }
+
+    /// Whether it names a series and no release of it. That can be planned, and not installed.
+    pub(crate) fn is_series(&self) -> bool {
+        self.text.matches('.').count() == 1
     }
 
     /// Reads a version as people and package managers write it. A version without its last number is refused: an
@@ -64,7 +84,7 @@ impl Target {
         };
         let (numbers, rest) = split_numbers(bare).ok_or_else(expected)?;
         let version = numbers.parse().map_err(|_| expected())?;
-        Ok(Self { text: text.to_owned(), version, revision: revision(rest) })
+        Ok(Self { text: text.to_owned(), version, revision: revision(rest), restart: false })
     }
 
     /// Whether a server whose `VERSION()` is `reported` runs this, as far as that shows.
@@ -76,6 +96,9 @@ impl Target {
         let Some((numbers, rest)) = split_numbers(bare) else { return Runs::No };
         if numbers.parse() != Ok(self.version) {
             return Runs::No;
+        }
+        if self.restart {
+            return Runs::Unknown;
         }
         let Some(asked) = &self.revision else { return Runs::Yes };
         let same = |yes: bool| if yes { Runs::Yes } else { Runs::No };
@@ -122,8 +145,8 @@ fn leading_number(text: &str) -> Option<u32> {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.revision {
-            None => write!(f, "{}", self.version),
-            Some(_) => write!(f, "{}", self.text),
+            None if !self.is_series() => write!(f, "{}", self.version),
+            _ => write!(f, "{}", self.text),
         }
     }
 }

@@ -48,6 +48,15 @@ pub(crate) fn timers_as_option(timers: &Options) -> String {
     timers.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(";")
 }
 
+/// The same value as a SET of the variables that the plugin `wsrep_provider` has in its place.
+pub(crate) fn timers_as_variables(option: &str) -> String {
+    let assignment = |timer: &str| {
+        let (name, value) = timer.split_once('=').filter(|(name, _)| TIMERS.contains(name))?;
+        Some(format!("GLOBAL wsrep_provider_{} = {}", name.replace('.', "_"), seconds(value)?))
+    };
+    format!("SET {}", option.split(';').filter_map(assignment).collect::<Vec<_>>().join(", "))
+}
+
 /// Whether the group puts out members that are late (`evs.auto_evict`). With shorter timers it would judge them more
 /// harshly, so these are left alone.
 pub(crate) fn evicts(options: &Options) -> bool {

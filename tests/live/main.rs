@@ -30,6 +30,7 @@ mod folders;
 mod guards;
 mod guide;
 mod hardened;
+mod hosts;
 mod init;
 mod kept;
 mod lease;
@@ -95,6 +96,7 @@ fn areas() -> Vec<Trial> {
         guide::tests(),
         guards::tests(),
         hardened::tests(),
+        hosts::tests(),
         init::tests(),
         kept::tests(),
         lease::tests(),

@@ -20,14 +20,15 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict, worst};
 use crate::upgrade::{UpgradePlan, VerdictWord, human};
 
-/// Minor-version rolling upgrade of the server binaries, node by node.
+/// Rolling upgrade or restart of the servers, node by node.
 ///
-/// Each node in turn leaves the load balancers, stops cleanly, gets the new binaries by the commands of `[upgrade]`
-/// in schema.toml, comes back, is verified and serves again before the next one is touched.
+/// Each node in turn leaves the load balancers, stops cleanly, gets the new binaries from its package manager or by
+/// the commands of `[upgrade]` in schema.toml, comes back, is verified and serves again before the next one is touched.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   schema upgrade plan --to 10.11.19
   schema upgrade run --to 10.11.19 --watch 10m
+  schema upgrade run --restart
   schema upgrade resume
   schema upgrade run --rollback")]
 pub(crate) struct Args {
@@ -46,12 +47,16 @@ enum Action {
 /// Where the upgrade goes.
 #[derive(Debug, clap::Args)]
 struct Destination {
-    /// The version to go to, such as 10.11.19 or the package's 1:10.11.19-0+deb12u1. [default: what the packages offer]
+    /// The version to go to, such as 10.11.19, the package's 1:10.11.19-0+deb12u1, or the series 11.8. [default: the newest
+    /// release of the present series]
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
     /// Take upgraded nodes back to the version that they had before.
     #[arg(long)]
     rollback: bool,
+    /// Install nothing: restart each node, as after a change of its configuration, and show which variables have changed.
+    #[arg(long, conflicts_with_all = ["to", "rollback"])]
+    restart: bool,
     /// Take responsibility for a check that refuses; repeat it for several.
     #[arg(long, value_name = "CODE")]
     accept: Vec<String>,
@@ -249,6 +254,7 @@ impl Destination {
         Options {
             to: self.to,
             rollback: self.rollback,
+            restart: self.restart,
             accept: self.accept,
             pacing: self.pacing.over(options.pacing.clone()),
             ..options

@@ -402,8 +402,8 @@ impl Source<'_> {
             hosts: upgrade.hosts.unwrap_or(default.hosts),
             prepare: upgrade.prepare.unwrap_or(default.prepare),
             quick_timers: upgrade.quick_timers.unwrap_or(default.quick_timers),
-            stop: upgrade.stop.unwrap_or(default.stop),
-            install: upgrade.install.unwrap_or(default.install),
+            stop: upgrade.stop,
+            install: upgrade.install,
             configure: upgrade.configure.unwrap_or(default.configure),
             check_config: upgrade.check_config.unwrap_or(default.check_config),
             offered: upgrade.offered.unwrap_or(default.offered),
@@ -414,8 +414,8 @@ impl Source<'_> {
             expected_away: self.duration("expected_away", upgrade.expected_away.as_ref(), default.expected_away)?,
             join_timeout: self.duration("join_timeout", upgrade.join_timeout.as_ref(), default.join_timeout)?,
             bundles: upgrade.bundles.as_ref().map_or(default.bundles, |path| self.resolve(path)),
-            start: upgrade.start.unwrap_or(default.start),
-            upgrade_tables: upgrade.upgrade_tables.unwrap_or(default.upgrade_tables),
+            start: upgrade.start,
+            upgrade_tables: upgrade.upgrade_tables,
         })
     }
 

@@ -43,6 +43,11 @@ const SINCE: &[(&str, ServerVersion)] = &[
     ("vector", ServerVersion::new(11, 7, 0)),
 ];
 
+/// The words that some supported versions take for names, and later ones do not.
+pub(crate) fn newly_reserved() -> impl Iterator<Item = &'static str> {
+    SINCE.iter().map(|(word, _)| *word)
+}
+
 /// Since when a word cannot name a column or a table without quotes; `None` for words that can.
 pub(crate) fn reserved_since(word: &str) -> Option<ServerVersion> {
     let word = word.to_ascii_lowercase();

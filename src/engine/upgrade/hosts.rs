@@ -1,4 +1,4 @@
-//! The site's commands, bound to the nodes' hosts.
+//! The commands of an upgrade, bound to the nodes' hosts: the site's own, or else those of `host.sh`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +10,8 @@ use crate::upgrade::JOIN_OPTIONS;
 
 /// How long a command that only looks may take.
 const LOOK: Duration = Duration::from_secs(30);
+/// What is done where the site has no command.
+const SCRIPT: &str = include_str!("host.sh");
 /// How much of an error log is read, in bytes.
 const LOG_BYTES: u64 = 2_000_000;
 
@@ -31,6 +33,7 @@ pub(super) enum Command {
 #[derive(Debug)]
 pub(super) struct Hosts {
     shell: Shell,
+    /// Those that the site has given.
     commands: BTreeMap<Command, Template>,
     hosts: BTreeMap<String, String>,
     version: String,
@@ -41,22 +44,24 @@ pub(super) struct Hosts {
 
 impl Hosts {
     /// Reads the templates of the configuration.
-    pub(super) fn new(settings: &Settings, nodes: &[Node]) -> Result<Self, Failure> {
+    pub(super) fn new<'a>(settings: &'a Settings, nodes: &[Node]) -> Result<Self, Failure> {
         let upgrade = &settings.upgrade;
+        let unless_empty = |text: &'a String| Some(text).filter(|text| !text.trim().is_empty());
         let texts = [
-            (Command::Prepare, "prepare", &upgrade.prepare),
-            (Command::Stop, "stop", &upgrade.stop),
-            (Command::Install, "install", &upgrade.install),
-            (Command::Configure, "configure", &upgrade.configure),
-            (Command::CheckConfig, "check_config", &upgrade.check_config),
-            (Command::Start, "start", &upgrade.start),
-            (Command::UpgradeTables, "upgrade_tables", &upgrade.upgrade_tables),
-            (Command::Offered, "offered", &upgrade.offered),
-            (Command::Log, "log", &upgrade.log),
+            (Command::Prepare, "prepare", unless_empty(&upgrade.prepare)),
+            (Command::Stop, "stop", upgrade.stop.as_ref()),
+            (Command::Install, "install", upgrade.install.as_ref()),
+            (Command::Configure, "configure", unless_empty(&upgrade.configure)),
+            (Command::CheckConfig, "check_config", unless_empty(&upgrade.check_config)),
+            (Command::Start, "start", upgrade.start.as_ref()),
+            (Command::UpgradeTables, "upgrade_tables", upgrade.upgrade_tables.as_ref()),
+            (Command::Offered, "offered", unless_empty(&upgrade.offered)),
+            (Command::Log, "log", unless_empty(&upgrade.log)),
         ];
         let wrong = |key: &str, error: &dyn std::fmt::Display| Failure::usage(format!("[upgrade] {key}: {error}."));
         let mut commands = BTreeMap::new();
         for (command, key, text) in texts {
+            let Some(text) = text else { continue };
             let template = Template::parse(text).map_err(|error| wrong(key, &error))?;
             let needed = matches!(command, Command::Stop | Command::Install | Command::Start);
             if template.is_empty() && needed {
@@ -90,7 +95,7 @@ impl Hosts {
 
     /// Whether the start command hands the returning node its options.
     pub(super) fn start_takes_join_options(&self) -> bool {
-        self.commands.get(&Command::Start).is_some_and(Template::takes_join_options)
+        self.commands.get(&Command::Start).is_none_or(Template::takes_join_options)
     }
 
     /// `{join_options}` stands for nothing from now on.
@@ -98,28 +103,60 @@ impl Hosts {
         self.join_options = "";
     }
 
-    /// Whether the site gave such a command.
-    pub(super) fn has(&self, command: Command) -> bool {
-        self.commands.get(&command).is_some_and(|template| !template.is_empty())
+    /// Whether the host's own package manager installs. A site that installs in its own way has the files where it wants them, so
+    /// nothing else is assumed of its packages.
+    pub(super) fn uses_packages(&self) -> bool {
+        !self.commands.contains_key(&Command::Install)
     }
 
-    /// Runs one of the site's commands.
+    /// Whether the site has given that command.
+    pub(super) fn is_given(&self, command: Command) -> bool {
+        self.commands.contains_key(&command)
+    }
+
+    /// Whether there is such a command, the site's or ours.
+    pub(super) fn has(&self, command: Command) -> bool {
+        self.template(command).is_some_and(|template| !template.is_empty())
+    }
+
+    fn template(&self, command: Command) -> Option<Template> {
+        let own = || match command {
+            Command::Stop => Some(script(&["stop"])),
+            Command::Start => Some(script(&["start", self.join_options])),
+            Command::UpgradeTables => Some(script(&["upgrade_tables"])),
+            _ if !self.uses_packages() => None,
+            Command::Offered => Some(script(&["versions"])),
+            Command::Prepare => Some(script(&["prepare", &self.version])),
+            Command::Install => Some(script(&["install", &self.version])),
+            Command::CheckConfig => Some(script(&["check_config"])),
+            Command::Configure | Command::Log => None,
+        };
+        self.commands.get(&command).cloned().or_else(own)
+    }
+
+    /// Runs one of the commands.
     pub(super) async fn run(&self, node: &str, command: Command, see: impl FnMut(&Output)) -> Finished {
-        let empty = Template::literal("");
-        let template = self.commands.get(&command).unwrap_or(&empty);
+        let template = self.template(command).unwrap_or_else(|| Template::literal(""));
         let limit = match command {
             Command::Offered | Command::Log => LOOK,
             // A service manager comes back once the node has its state transfer.
             Command::Start => self.join_limit,
             _ => self.limit,
         };
-        self.shell.run(template, self.values(node), limit, see).await
+        self.shell.run(&template, self.values(node), limit, see).await
+    }
+
+    /// Runs an action of `host.sh` that only tries something.
+    pub(super) async fn try_out(&self, node: &str, arguments: &[&str]) -> Finished {
+        self.shell.run(&script(arguments), self.values(node), self.limit, |_| {}).await
     }
 
     /// The end of the node's error log. `log_error` is what the server said of it when it last answered.
     pub(super) async fn log(&self, node: &str, log_error: Option<&str>) -> Result<String, String> {
         let finished = if self.has(Command::Log) {
             self.run(node, Command::Log, |_| {}).await
+        } else if let Some(path) = log_error.filter(|_| self.uses_packages()) {
+            self.shell.run(&script(&["log", path]), self.values(node), LOOK, |_| {}).await
         } else {
             let command = match log_error {
                 Some("") => "journalctl -u mariadb --no-pager -o cat -n 5000".to_owned(),
@@ -142,49 +179,41 @@ impl Hosts {
     }
 }
 
+/// The command that runs an action of the script as root. `sudo` must not ask: nobody could answer.
+fn script(arguments: &[&str]) -> Template {
+    let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
+    let as_root = r#"if [ "$(id -u)" = 0 ]; then set --; else set -- sudo -n; fi; exec "$@" sh -c"#;
+    Template::literal(format!("{as_root} {} host.sh {}", quote(SCRIPT), arguments.join(" ")))
+}
+
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
     use crate::config::{ConnectionArgs, Environment};
 
+    /// What each command ends with on a host.
+    fn commands(configuration: &str) -> Vec<String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("[upgrade]\n{configuration}")).unwrap();
+        let settings =
+            Settings::load_from(Some(file.path()), &ConnectionArgs::default(), &Environment::default()).unwrap();
+        let mut hosts = Hosts::new(&settings, &[]).unwrap();
+        hosts.set_version("10.11.19");
+        let text = |command| {
+            let text =
+                hosts.template(command).map_or("-".to_owned(), |template| template.for_shell(hosts.values("n1")));
+            text.rsplit(" host.sh ").next().unwrap().to_owned()
+        };
+        [Command::Offered, Command::Prepare, Command::Stop, Command::Install, Command::CheckConfig].map(text).into()
+    }
+
     #[test]
-    fn the_ready_made_sets_are_configurations_that_can_be_used() {
-        for set in ["apt", "dnf", "zypper"] {
-            let file = format!("{}/fixtures/upgrade/{set}.toml", env!("CARGO_MANIFEST_DIR"));
-            let args = ConnectionArgs::default();
-            let settings = Settings::load_from(Some(Path::new(&file)), &args, &Environment::default()).unwrap();
-            let node = Node { name: "n1".into(), address: "db1.example".parse().unwrap() };
-            let mut hosts = Hosts::new(&settings, &[node]).unwrap();
-            hosts.set_version("1:10.11.19-0+deb12u1");
-            let install = hosts.commands[&Command::Install].for_shell(hosts.values("n1"));
-            assert!(install.contains("1:10.11.19-0+deb12u1"), "{install}");
-            // What only looks does not depend on the target, and nowhere stands a format of a package manager for one.
-            let upgrade = &settings.upgrade;
-            for (command, text) in [
-                (Command::Stop, &upgrade.stop),
-                (Command::CheckConfig, &upgrade.check_config),
-                (Command::UpgradeTables, &upgrade.upgrade_tables),
-                (Command::Offered, &upgrade.offered),
-                (Command::Log, &upgrade.log),
-            ] {
-                assert_eq!(hosts.commands[&command].for_shell(hosts.values("n1")), *text, "{set}");
-            }
-            for text in [&upgrade.prepare, &upgrade.install, &upgrade.start] {
-                let rendered = Template::parse(text).unwrap().for_shell(hosts.values("n1"));
-                let misread = |mark: char, value: &str| rendered.contains(&format!("{mark}{value}"));
-                for mark in ['%', '$'] {
-                    assert!(!misread(mark, "1:10.11.19"), "{set}: {rendered}");
-                    assert!(!misread(mark, &quote(JOIN_OPTIONS)), "{set}: {rendered}");
-                }
-            }
-            // The shell itself reads the whole text and finds nothing wrong.
-            for command in hosts.commands.values() {
-                let text = command.for_shell(hosts.values("n1"));
-                let read = std::process::Command::new("sh").args(["-n", "-c", &text]).status().unwrap();
-                assert!(read.success(), "{set}: {text}");
-            }
-        }
+    fn commands_of_the_site_win() {
+        assert_eq!(commands(""), ["versions", "prepare 10.11.19", "stop", "install 10.11.19", "check_config"]);
+        assert_eq!(
+            commands("stop = 'down'\nprepare = 'get'"),
+            ["versions", "get", "down", "install 10.11.19", "check_config"]
+        );
+        assert_eq!(commands("install = 'put {version}'"), ["-", "-", "stop", "put 10.11.19", "-"]);
     }
 }

@@ -6,6 +6,7 @@ mod final_watch;
 mod forget;
 mod hosts;
 mod observe;
+mod prepare;
 mod restart;
 mod runner;
 mod schema_fingerprint;
@@ -50,6 +51,8 @@ pub struct Options {
     pub to: Option<String>,
     /// `--rollback`.
     pub rollback: bool,
+    /// `--restart`.
+    pub restart: bool,
     /// `--accept`.
     pub accept: Vec<String>,
     /// `--confirm-each`: how the operator is asked.
@@ -92,7 +95,7 @@ impl<'a> Upgrader<'a> {
     /// When the target is not known (exit 2), or nobody can be asked (exit 4).
     pub async fn plan(&mut self, options: &Options) -> Result<UpgradePlan, Failure> {
         let survey = self.survey().await;
-        self.plan_from(&survey, options)
+        self.plan_from(&survey, options).await
     }
 
     /// Which node falls into which window, and whether the replicas can be asked.
@@ -117,7 +120,7 @@ impl<'a> Upgrader<'a> {
         survey::gather(self.settings, &self.connector, &self.fleet, &self.hosts).await
     }
 
-    fn plan_from(&mut self, survey: &Survey, options: &Options) -> Result<UpgradePlan, Failure> {
+    async fn plan_from(&mut self, survey: &Survey, options: &Options) -> Result<UpgradePlan, Failure> {
         if seen_nodes(&survey.nodes).next().is_none() {
             let why = sentences(&faults(&survey.nodes, None));
             return Err(Failure::unobservable(format!("No node of the cluster answers. {why}")));
@@ -125,6 +128,12 @@ impl<'a> Upgrader<'a> {
         let target = target(survey, options)?;
         let direction = if options.rollback { Direction::Back } else { Direction::Forward };
         let mut around = survey.around.clone();
+        let of_another_series =
+            seen_nodes(&survey.nodes).find(|(_, facts)| facts.version.series() != target.version.series());
+        if let Some((name, _)) = of_another_series {
+            let read = observe::inventory(&self.connector, self.connector.node(name)?).await;
+            around.inventory = read.map_err(|error| error.to_string());
+        }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
             around.half_done = left_open(&survey.record, &run_nodes(run));
             // A rollback goes on with the run that it takes back.
@@ -149,7 +158,7 @@ impl<'a> Upgrader<'a> {
         let takes_back = |open: &OpenRun| options.rollback && open.kind == RunKind::Upgrade;
         refuse_open(&self.connector, self.settings, takes_back).await?;
         let survey = self.survey().await;
-        let mut plan = self.plan_from(&survey, options)?;
+        let mut plan = self.plan_from(&survey, options).await?;
         plan.watch_seconds = options.watch.map_or(0, |watch| watch.as_secs());
         plan.settle_seconds = self.settings.upgrade.settle.as_secs_f64();
         refuse(&plan)?;
@@ -177,12 +186,7 @@ impl<'a> Upgrader<'a> {
             (writer, record.into_iter().filter(|entry| matches!(entry, Entry::Note { .. })).collect())
         } else {
             self.balancers_of(&[], &options.gone)?;
-            let verb = if options.rollback { "roll back" } else { "upgrade" };
-            let mut new = NewRun {
-                kind: RunKind::Upgrade,
-                title: format!("{verb} {} nodes to {}", plan.turns().len(), plan.target),
-                plan: json!(plan),
-            };
+            let mut new = NewRun { kind: RunKind::Upgrade, title: plan.title(), plan: json!(plan) };
             options.pacing.store(&mut new.plan);
             (JournalWriter::begin(&self.connector, self.settings, new).await?, Vec::new())
         };
@@ -315,7 +319,16 @@ pub async fn status(connector: &Connector, settings: &Settings) -> Result<Option
 }
 
 fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
+    if options.restart {
+        let mut versions = seen_nodes(&survey.nodes).map(|(_, facts)| facts.version);
+        let first = versions.next().filter(|first| versions.all(|version| version == *first));
+        let mixed = || Failure::refused("The nodes run different versions. Finish that upgrade before a restart.");
+        return first.map(|version| Target { restart: true, ..Target::numbers(version) }).ok_or_else(mixed);
+    }
     if let Some(text) = &options.to {
+        if let Some(newest) = Target::of_series(text, &survey.around.available) {
+            return Ok(newest);
+        }
         let asked = Target::parse(text).map_err(|why| Failure::usage(format!("--to: {why}.")))?;
         // The package's own spelling is what a package manager wants to hear.
         let offered = survey.around.offered.values().filter_map(|text| Target::parse(text).ok());
@@ -336,6 +349,13 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
             return Err(Failure::usage("The journal does not say which version there was before. Name it with --to."));
         };
         return Ok(Target::numbers(before));
+    }
+    // A host may have the next series in its sources for other reasons: only `--to` leaves the present one.
+    let present = seen_nodes(&survey.nodes).map(|(_, facts)| facts.version.series()).max();
+    let newest =
+        present.and_then(|(major, minor)| Target::of_series(&format!("{major}.{minor}"), &survey.around.available));
+    if let Some(newest) = newest.filter(|newest| !newest.is_series()) {
+        return Ok(newest);
     }
     let mut offered: Vec<&String> = survey.around.offered.values().collect();
     offered.sort_unstable();

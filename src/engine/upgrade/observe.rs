@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
+use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
+use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
+use crate::upgrade::Inventory;
+use crate::verify::SYSTEM_DATABASES;
 
 /// Gives every node its rates since an earlier look, `apart` ago.
 pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
@@ -27,6 +30,38 @@ pub(super) async fn configured(connector: &Connector) -> BTreeMap<String, BTreeS
         .await;
     let named = connector.nodes().iter().zip(asked);
     named.filter_map(|(node, names)| Some((node.name.clone(), names.ok()?))).collect()
+}
+
+/// The libraries of a node's plugins.
+pub(super) async fn plugins(connector: &Connector, node: &Node) -> Result<Vec<String>, ClusterError> {
+    const LIBRARIES: &str =
+        "SELECT DISTINCT plugin_library FROM information_schema.plugins WHERE plugin_library IS NOT NULL";
+    connector
+        .observe(node, async |session| session.query(LIBRARIES).await?.iter().map(|row| row.get(0)).collect())
+        .await
+}
+
+/// Reads the [`Inventory`].
+pub(super) async fn inventory(connector: &Connector, node: &Node) -> Result<Inventory, ClusterError> {
+    let of_users = format!("table_schema NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
+    let words = newly_reserved().map(quote_text).collect::<Vec<_>>().join(", ");
+    let table = "CONCAT(table_schema, '.', table_name)";
+    let versioned = format!(
+        "SELECT {table} FROM information_schema.tables WHERE {of_users} AND table_type = 'SYSTEM VERSIONED' ORDER BY 1"
+    );
+    let names = format!(
+        "SELECT {table}, table_name FROM information_schema.tables WHERE {of_users} AND LOWER(table_name) IN ({words}) UNION ALL SELECT \
+         CONCAT({table}, '.', column_name), column_name FROM information_schema.columns WHERE {of_users} AND LOWER(column_name) IN \
+         ({words}) ORDER BY 1"
+    );
+    let read = async |session: &mut Session| Ok((session.query(&versioned).await?, session.query(&names).await?));
+    let (versioned, names) = connector.observe(node, read).await?;
+    Ok(Inventory {
+        versioned_tables: versioned.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?,
+        names: names.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<_, ClusterError>>()?,
+        plugins: plugins(connector, node).await?,
+        variables: everything(connector, node).await?.variables,
+    })
 }
 
 /// All variables and all status of a node, as the server has them.

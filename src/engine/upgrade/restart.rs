@@ -24,21 +24,6 @@ const GONE_FOR_GOOD: Duration = Duration::from_secs(4);
 const OTHERS_SEE: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
-    /// What can be done while the node still serves.
-    pub(super) async fn prepare(&mut self, name: &str) -> StepNote {
-        if !self.hosts.has(Command::Prepare) {
-            return Ok(String::new());
-        }
-        let finished = self.command(name, Command::Prepare).await;
-        if !finished.succeeded() {
-            return Err(format!("The prepare command failed on {name}: {}. It serves as before.", finished.why()));
-        }
-        let seconds = finished.took.as_secs_f64();
-        let text = format!("{} is at hand after {seconds:.1} s.", self.plan.target.text);
-        self.report(UpgradeEvent::Prepared { seconds }, name, text);
-        Ok(String::new())
-    }
-
     /// The server stops cleanly. Where none answers, one that is starting or waits for a state transfer is stopped too.
     pub(super) async fn stop(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
@@ -105,6 +90,9 @@ impl Runner<'_> {
 
     /// The binaries are replaced.
     pub(super) async fn install(&mut self, name: &str) -> StepNote {
+        if self.plan.target.restart {
+            return Ok(String::new());
+        }
         // Replacing the files of a running server is how crashes are made.
         if self.look_at(name).await.facts.is_ok() || self.end_of(name, None).await == End::Lives {
             return Err(format!("The server of {name} runs again: somebody has started it."));
@@ -222,6 +210,9 @@ impl Runner<'_> {
 
     /// The system tables are brought to the version.
     pub(super) async fn upgrade_tables(&mut self, name: &str) -> StepNote {
+        if self.plan.target.restart {
+            return Ok(String::new());
+        }
         if !self.hosts.has(Command::UpgradeTables) {
             self.hint(name, "There is no upgrade_tables command; the system tables stay as they are.");
             return Ok(String::new());
@@ -235,7 +226,7 @@ impl Runner<'_> {
     }
 
     /// Runs one of the site's commands and passes on what it prints.
-    async fn command(&self, name: &str, command: Command) -> Finished {
+    pub(super) async fn command(&self, name: &str, command: Command) -> Finished {
         self.hosts
             .run(name, command, |Output { error, line }| {
                 self.report(UpgradeEvent::Output { stderr: *error }, name, line.clone());

@@ -51,6 +51,8 @@ pub(super) struct Runner<'a> {
     pub(super) stopped_at: Option<Instant>,
     /// The node whose drain this process has set, or seen to hold.
     pub(super) held: Option<String>,
+    /// All variables of the node whose turn it is, before its stop.
+    pub(super) variables: Option<BTreeMap<String, String>>,
     /// Whether anything was done to a node or to its place in the balancers.
     pub(super) touched: bool,
     /// The node whose step has failed.
@@ -96,6 +98,7 @@ impl<'a> Runner<'a> {
             away: None,
             stopped_at: None,
             held: None,
+            variables: None,
             touched: false,
             failed_at: None,
             signals,
@@ -471,7 +474,8 @@ impl<'a> Runner<'a> {
 
     fn summary(&self, wall: f64) -> String {
         use std::fmt::Write;
-        let mut text = format!("Every node runs {}.\n\n", self.plan.target);
+        let restarted = if self.plan.target.restart { "was restarted, and " } else { "" };
+        let mut text = format!("Every node {restarted}runs {}.\n\n", self.plan.target);
         let width = self.seconds.keys().map(String::len).max().unwrap_or(0).max(4);
         let _ = writeln!(
             text,

@@ -52,6 +52,14 @@ const SCHEMA_COLUMNS: [&str; 3] = ["TABLE_SCHEMA", "TRIGGER_SCHEMA", "ROUTINE_SC
 const SYSTEM: &[&str] =
     &["global_priv", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "roles_mapping", "servers"];
 
+/// What of them must agree between series too. `mariadb-upgrade` adds columns and rights, and changes the server's own accounts.
+const SYSTEM_OF_ANY_SERIES: &[(&str, &str)] = &[
+    ("global_priv", "User, Host, JSON_VALUE(Priv, '$.plugin'), JSON_VALUE(Priv, '$.authentication_string')"),
+    ("db", "User, Host, Db, Select_priv, Insert_priv, Update_priv, Delete_priv"),
+    ("tables_priv", "User, Host, Db, Table_name"),
+    ("roles_mapping", "User, Host, Role"),
+];
+
 /// Object name, with its kind, to fingerprint.
 pub(super) type Fingerprints = BTreeMap<String, String>;
 
@@ -59,8 +67,8 @@ pub(super) type Fingerprints = BTreeMap<String, String>;
 ///
 /// # Errors
 /// Names the node that could not be read. A table of `mysql` that this user may not read is left out.
-pub(super) async fn read(connector: &Connector) -> Result<Vec<(String, Fingerprints)>, String> {
-    let all = connector.observe_all(read_session).await;
+pub(super) async fn read(connector: &Connector, across_series: bool) -> Result<Vec<(String, Fingerprints)>, String> {
+    let all = connector.observe_all(async |session| read_session(session, across_series).await).await;
     let named = connector.nodes().iter().zip(all).map(|(node, read)| match read {
         Ok(read) => Ok((node.name.clone(), read)),
         Err(error) => Err(format!("The schema of {} could not be read: {error}", node.name)),
@@ -68,7 +76,7 @@ pub(super) async fn read(connector: &Connector) -> Result<Vec<(String, Fingerpri
     named.collect()
 }
 
-async fn read_session(session: &mut Session) -> Result<Fingerprints, ClusterError> {
+async fn read_session(session: &mut Session, across_series: bool) -> Result<Fingerprints, ClusterError> {
     let mut hashes: BTreeMap<String, Sha256> = BTreeMap::new();
     for (kind, sql) in USERS {
         let column = SCHEMA_COLUMNS.iter().find(|column| sql.contains(*column)).unwrap_or(&SCHEMA_COLUMNS[0]);
@@ -77,8 +85,12 @@ async fn read_session(session: &mut Session) -> Result<Fingerprints, ClusterErro
         );
         add(&mut hashes, session, kind, &sql).await?;
     }
-    for table in SYSTEM {
-        let sql = format!("SELECT 'mysql.{table}', t.* FROM mysql.{table} t ORDER BY 1, 2, 3, 4");
+    let (tables, filter) = match across_series {
+        true => (SYSTEM_OF_ANY_SERIES.to_vec(), "WHERE User <> 'mariadb.sys'"),
+        false => (SYSTEM.iter().map(|table| (*table, "t.*")).collect(), ""),
+    };
+    for (table, columns) in tables {
+        let sql = format!("SELECT 'mysql.{table}', {columns} FROM mysql.{table} t {filter} ORDER BY 1, 2, 3, 4");
         match add(&mut hashes, session, "rows of", &sql).await {
             Ok(()) => {}
             // No such table in this version, or no privilege for it.

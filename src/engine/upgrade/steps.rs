@@ -14,8 +14,8 @@ use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::run::Direction;
 use crate::upgrade::{
-    OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, forecast, needs_what_fails, read_log,
-    spares,
+    OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, changed_variables, forecast,
+    needs_what_fails, read_log, spares,
 };
 
 /// How long a state that passes by itself (a donor, a node that catches up) is waited for.
@@ -26,6 +26,9 @@ const SILENT: Duration = Duration::from_secs(10);
 const EVERY: Duration = Duration::from_millis(100);
 /// How much longer than the last node a node may be away.
 const AWAY_MARGIN: f64 = 1.5;
+
+/// Settings whose defaults differ between series.
+const OF_THE_SERIES: [&str; 2] = ["character_set_server", "collation_server"];
 
 /// What a step notes in the journal, or why it failed.
 pub(super) type StepNote = Result<String, String>;
@@ -61,7 +64,6 @@ impl Runner<'_> {
         let refused = spares(&nodes, node);
         self.last_look = Some((Instant::now(), nodes));
         refused?;
-        // A server cannot start on the files that a donor of the other redo format sends it.
         let target = self.plan.target.version;
         if needs_what_fails(expected, from, target) {
             return Err(format!(
@@ -76,13 +78,14 @@ impl Runner<'_> {
     pub(super) async fn capture(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
-        let all = schema_fingerprint::read(self.connector).await?;
+        let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
         let differed = schema_fingerprint::differing(&all);
         let mine = schema_fingerprint::of(all, name);
         if !differed.is_empty() {
             self.hint(name, format!("The nodes differ already before this node's turn, in {}.", list(&differed)));
         }
         self.remember(name, BEFORE, json!(OwnSettings::of(facts))).await?;
+        self.variables = observe::everything(self.connector, self.node(name)?).await.ok().map(|said| said.variables);
         self.remember(name, DIFFERED, json!(differed)).await?;
         let log = self.log(name).await;
         if let Err(why) = &log {
@@ -139,7 +142,13 @@ impl Runner<'_> {
         }
         let target = target.to_string();
         self.verify_provider(name, facts).await?;
-        self.verify_settings(name, facts)?;
+        let may_change = self.plan.target.restart || self.plan.changes_series();
+        if may_change {
+            self.show_variables(name).await;
+        }
+        if !self.plan.target.restart {
+            self.verify_settings(name, facts)?;
+        }
         let mine = self.verify_schema(name).await?;
         let log = self.log(name).await;
         // The node is well; that the record of it has no room here is no reason to keep it out of service.
@@ -147,7 +156,8 @@ impl Runner<'_> {
             self.hint(name, why);
         }
         let provider = facts.provider_version.as_str();
-        let text = format!("It runs {target} with provider {provider}; settings and schema are as before.");
+        let same = if may_change { "its schema is" } else { "settings and schema are" };
+        let text = format!("It runs {target} with provider {provider}; {same} as before.");
         let kind = UpgradeEvent::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
         self.report(kind, name, text);
         Ok(String::new())
@@ -186,6 +196,19 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Says which variables the node has come back with. They may hold secrets, so the journal does not keep them.
+    async fn show_variables(&mut self, name: &str) {
+        let Ok(node) = self.node(name) else { return };
+        let text = match (self.variables.take(), observe::everything(self.connector, node).await) {
+            (Some(before), Ok(after)) => match changed_variables(&before, &after.variables).as_slice() {
+                [] => "No variable has changed.".to_owned(),
+                changed => format!("Changed: {}.", changed.join("; ")),
+            },
+            _ => "It is unknown which variables have changed.".to_owned(),
+        };
+        self.hint(name, text);
+    }
+
     fn verify_settings(&self, name: &str, facts: &NodeFacts) -> Result<(), String> {
         let Some(before) = self.before(name) else {
             self.hint(name, "Its settings before the upgrade are not known, so they were not compared.");
@@ -194,6 +217,8 @@ impl Runner<'_> {
         let mut changed = Vec::new();
         for found in before.changes(&OwnSettings::of(facts)) {
             match (&found.before, &found.after) {
+                // The plan has named them.
+                (Some(_), Some(_)) if self.plan.changes_series() && OF_THE_SERIES.contains(&found.name.as_str()) => {}
                 (Some(a), Some(b)) => changed.push(format!("{} was `{a}` and is `{b}`", found.name)),
                 (Some(a), None) => {
                     self.hint(name, format!("{} (it was `{a}`) does not exist in this version.", found.name))
@@ -213,7 +238,7 @@ impl Runner<'_> {
             self.noted(name, DIFFERED).and_then(|value| serde_json::from_value(value.clone()).ok()).unwrap_or_default();
         let mut last = Vec::new();
         for _ in 0..10 {
-            let all = schema_fingerprint::read(self.connector).await?;
+            let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
             last = schema_fingerprint::differing(&all);
             last.retain(|object| !differed.contains(object));
             if last.is_empty() {

@@ -16,7 +16,7 @@ use crate::engine::runtime::upgrade_record::read_body;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
-use crate::upgrade::{Entry, ProviderVersion, Surroundings, UpgradePlan};
+use crate::upgrade::{Entry, ProviderVersion, Surroundings, Target, UpgradePlan};
 
 /// How far two looks are apart, from which rates are taken.
 const APART: Duration = Duration::from_secs(2);
@@ -47,7 +47,9 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         (balancers(fleet, &nodes).await, backup_age(settings).await)
     });
     let Runs { runs, record } = runs;
-    let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade);
+    // A rollback goes by the last run that has installed something.
+    let counts = |run: &RunRow| run.is_open() || run.plan["target"]["restart"] != true;
+    let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade && counts(run));
     let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
     let earlier_provider = plan
         .iter()
@@ -69,6 +71,8 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         host_trouble: host.trouble,
         host_names: host.names,
         offered: host.offered,
+        available: host.available,
+        inventory: Err("not checked".to_owned()),
         free_bytes: host.free_bytes,
         earlier_provider,
         half_done: Vec::new(),
@@ -147,6 +151,7 @@ struct HostFacts {
     trouble: BTreeMap<String, String>,
     names: BTreeMap<String, String>,
     offered: BTreeMap<String, String>,
+    available: BTreeMap<String, Vec<Target>>,
     free_bytes: BTreeMap<String, u64>,
 }
 
@@ -171,6 +176,11 @@ async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation]) -> HostFacts {
             facts.free_bytes.extend(free_bytes(&disk).map(|free| (name.clone(), free)));
         }
         match offered {
+            Some(listed) if listed.succeeded() && !hosts.is_given(Command::Offered) => {
+                facts
+                    .available
+                    .insert(name, listed.stdout().lines().filter_map(|line| Target::parse(line).ok()).collect());
+            }
             Some(offered) if offered.succeeded() => {
                 let text = offered.stdout();
                 facts.offered.insert(name, text.trim().to_owned());

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::runner::Runner;
 use crate::cluster::{ClusterError, quote_text};
 use crate::event::UpgradeEvent;
-use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option};
+use crate::server_error;
+use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option, timers_as_variables};
 
 /// The note that holds a node's own timers.
 pub(super) const TIMERS: &str = "timers";
@@ -92,7 +93,13 @@ impl Runner<'_> {
         let set = async {
             let mut session = self.connector.observer(node).await?;
             let sql = format!("SET GLOBAL wsrep_provider_options = {}", quote_text(value));
-            let done = session.query_all(&sql).await;
+            let done = match session.query_all(&sql).await {
+                // The plugin `wsrep_provider` is loaded, as in Debian's 11.8.
+                Err(error) if error.code() == Some(server_error::WRONG_ARGUMENTS) => {
+                    session.query_all(&timers_as_variables(value)).await
+                }
+                done => done,
+            };
             session.close().await;
             done.map(drop)
         };

@@ -60,7 +60,8 @@ impl Ledger {
         Ok(self.compare(rows))
     }
 
-    fn compare(&self, rows: impl IntoIterator<Item = (u32, u64)>) -> Losses {
+    /// The same for rows that were read already.
+    pub fn compare(&self, rows: impl IntoIterator<Item = (u32, u64)>) -> Losses {
         let there: BTreeSet<(u32, u64)> = rows.into_iter().collect();
         let Self { acknowledged, unknown } = self;
         Losses {

@@ -24,7 +24,7 @@ use mysql_async::Opts;
 pub use figures::Figures;
 pub use ledger::{Ledger, Losses};
 pub use record::{Kind, Recording, Sample, Window};
-pub use tables::{fill, prepare};
+pub use tables::{definitions, fill, prepare};
 
 /// What the clients do.
 #[derive(Clone, Debug)]

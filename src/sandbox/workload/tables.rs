@@ -16,7 +16,16 @@ const CHUNK: u64 = 20_000;
 pub async fn prepare(sandbox: &Sandbox, database: &str, clients: u32) -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     let mut conn = node.connect().await?;
-    for statement in [
+    for statement in definitions(database, clients) {
+        conn.query_drop(statement).await.map_err(|source| node.sql_error(source))?;
+    }
+    let _ = conn.disconnect().await;
+    applied(sandbox).await
+}
+
+/// The statements of [`prepare`], for a cluster that is no sandbox.
+pub fn definitions(database: &str, clients: u32) -> [String; 6] {
+    [
         format!("create or replace database `{database}`"),
         // The tables of numbers that fill the others exist in the current database only.
         format!("use `{database}`"),
@@ -42,11 +51,7 @@ pub async fn prepare(sandbox: &Sandbox, database: &str, clients: u32) -> Result<
             ) engine = InnoDB"
         ),
         format!("insert into `{database}`.accounts select seq - 1, 0, now(3) from seq_1_to_{}", clients.max(1)),
-    ] {
-        conn.query_drop(statement).await.map_err(|source| node.sql_error(source))?;
-    }
-    let _ = conn.disconnect().await;
-    applied(sandbox).await
+    ]
 }
 
 /// Fills `orders` with the rows 1 to `rows` and reports how many are there after each chunk. The rows replicate as

@@ -8,6 +8,7 @@ use super::{Runs, Step, Surroundings, Target, Turn, checks, packages};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::run::Direction;
+use crate::sql::ServerVersion;
 
 /// What will be done, and whether it may be.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -71,6 +72,22 @@ impl UpgradePlan {
         self.nodes.iter().filter_map(turn).collect()
     }
 
+    /// One line for the list of runs.
+    pub(crate) fn title(&self) -> String {
+        let (nodes, target) = (self.turns().len(), &self.target);
+        match self.direction {
+            _ if target.restart => format!("restart {nodes} nodes"),
+            Direction::Forward => format!("upgrade {nodes} nodes to {target}"),
+            Direction::Back => format!("roll back {nodes} nodes to {target}"),
+        }
+    }
+
+    /// Whether a node goes to another series.
+    pub(crate) fn changes_series(&self) -> bool {
+        let mut versions = self.nodes.iter().filter_map(|node| node.version.as_deref()?.parse::<ServerVersion>().ok());
+        versions.any(|version| version.series() != self.target.version.series())
+    }
+
     /// How long it is expected to take in all, in seconds; `None` where the plan does not say.
     pub(crate) fn expected_seconds(&self) -> Option<f64> {
         #[allow(clippy::cast_precision_loss, reason = "a few nodes, and less than a day")]
@@ -122,7 +139,7 @@ pub(crate) fn make(
     let writer = writer(nodes);
     let mixed = seen_nodes(nodes).any(|(_, facts)| target.runs_on(&facts.version_text) == Runs::No);
     // Somebody has said that a revision which no server shows is to be installed.
-    let again = accepted.iter().any(|code| code == packages::REVISION);
+    let again = target.restart || accepted.iter().any(|code| code == packages::REVISION);
     let mut planned: Vec<NodePlan> = nodes
         .iter()
         .map(|node| {
@@ -197,12 +214,17 @@ pub(super) fn begin(runs: Option<Runs>, half_done: bool, mixed: bool) -> Option<
 }
 
 fn way_back(nodes: &[NodeObservation], target: &Target, direction: Direction) -> String {
+    if target.restart {
+        return "Put the configuration back, and restart again.".to_owned();
+    }
     if direction == Direction::Back {
         return "This is the way back. The upgrade can be repeated afterwards.".to_owned();
     }
     let series = seen_nodes(nodes).all(|(_, facts)| facts.version.series() == target.version.series());
     if !series {
-        return "The only way back to an earlier series is a restore from a backup.".to_owned();
+        return "The point of no return is the installation on the first node. After it, that node goes back only by a full \
+                transfer into an empty data folder, by hand. Once the last node is installed, only a backup goes back."
+            .to_owned();
     }
     let protocol = seen_nodes(nodes).filter_map(|(_, facts)| facts.group_protocol).max();
     let now = protocol.map_or("a later group protocol".to_owned(), |now| format!("a group protocol above {now}"));

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::plan::facts::{NodeFacts, NodeState, Unseen, healthy};
+use crate::upgrade::Inventory;
 
 fn map(pairs: &[(&str, &str)]) -> std::collections::BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -51,6 +52,8 @@ impl Case {
     }
 }
 
+const OFFERS: [&str; 4] = ["1:10.11.18-0+deb12u1", "1:10.11.19-0+deb12u1", "1:11.4.9-1", "1:11.8.9+ds-0+deb13u1"];
+
 fn case() -> Case {
     let nodes = ["n1", "n2", "n3"].map(|name| node(name, "10.11.18-MariaDB")).into();
     let around = Surroundings {
@@ -61,6 +64,10 @@ fn case() -> Case {
         configured: ["n1", "n2", "n3"].map(|name| (name.to_owned(), ["port".to_owned()].into())).into(),
         host_names: ["n1", "n2", "n3"].map(|name| (name.to_owned(), name.to_owned())).into(),
         free_bytes: ["n1", "n2", "n3"].map(|name| (name.to_owned(), 10 << 30)).into(),
+        available: ["n1", "n2", "n3"]
+            .map(|name| (name.to_owned(), OFFERS.map(|text| Target::parse(text).unwrap()).into()))
+            .into(),
+        inventory: Ok(Inventory::default()),
         away_seconds: 120.0,
         min_serving: 2,
         ..Surroundings::default()
@@ -134,7 +141,6 @@ fn each_thing_that_is_wrong_is_named() {
     check(runs("10.11.17-MariaDB"), "one-version", Failed);
     check(|case| case.target = "10.11.17", "target", Failed);
     check(|case| case.target = "12.3.1", "target", Failed);
-    check(|case| case.target = "11.4.9", "target", Failed);
     check(|case| case.direction = Direction::Back, "target", Failed);
     check(global(0, "innodb_fast_shutdown", "2"), "clean-shutdown", Failed);
     check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
@@ -152,10 +158,62 @@ fn each_thing_that_is_wrong_is_named() {
 }
 
 #[test]
+fn a_version_must_be_offered_on_every_host() {
+    let code = "packages-offer-it";
+    check(|case| case.around.available.clear(), code, Verdict::Warned);
+    check(|case| case.target = "10.11.20", code, Verdict::Failed);
+    check(|case| case.around.available.get_mut("n3").unwrap().truncate(1), code, Verdict::Failed);
+    let mut available = case().around.available;
+    assert_eq!(Target::of_series("11.8", &available).unwrap().text, "11.8.9");
+    available.get_mut("n3").unwrap().truncate(1);
+    assert_eq!(Target::of_series("10.11", &available).unwrap().text, "10.11.18");
+    assert!(
+        Target::of_series("11.8", &available).unwrap().is_series() && Target::of_series("11.8.9", &available).is_none()
+    );
+}
+
+#[test]
+fn another_series_says_what_changes_for_this_cluster() {
+    use Verdict::{Failed, Passed, Warned};
+    let inventory = Inventory {
+        versioned_tables: vec!["app.prices".to_owned()],
+        names: vec![("app.t.vector".to_owned(), "vector".to_owned()), ("app.offset".to_owned(), "offset".to_owned())],
+        plugins: Vec::new(),
+        variables: [("innodb_snapshot_isolation".to_owned(), "OFF".to_owned())].into(),
+    };
+    for (target, code, expected, words) in [
+        ("11.4.9", "unsupported-step", Warned, "DDL must wait"),
+        ("11.8.9", "unsupported-step", Failed, "10.11, 11.4, 11.8"),
+        ("11.4.9", "versioned-tables", Passed, ""),
+        ("11.8.9", "versioned-tables", Failed, "app.prices"),
+        ("11.4.9", "changed-defaults", Passed, ""),
+        ("11.8.9", "changed-defaults", Warned, "error 1020"),
+        ("11.8.9", "reserved-words", Warned, "backticks: app.t.vector."),
+    ] {
+        let plan = check(|case| (case.target, case.around.inventory) = (target, Ok(inventory.clone())), code, expected);
+        assert!(plan.checks.iter().any(|check| check.code == code && check.text.contains(words)), "{plan:?}");
+        assert!(plan.changes_series() && plan.way_back.contains("point of no return"));
+    }
+    check(|case| (case.target, case.around.away_seconds) = ("11.4.9", 5000.0), "incremental-transfer", Failed);
+}
+
+#[test]
+fn a_restart_takes_every_node() {
+    let case = case();
+    let target = Target { restart: true, ..Target::parse("10.11.18").unwrap() };
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+    assert_eq!(turns(&plan).into_iter().map(|(_, step)| step).collect::<Vec<_>>(), [Step::Check; 3]);
+    assert!(plan.verdict() < Verdict::Failed, "{plan:?}");
+}
+
+#[test]
 fn what_the_packages_offer_is_read_or_said_to_be_unreadable() {
     use Verdict::{Passed, Unseen, Warned};
     let offer = |text: &'static str| {
-        move |case: &mut Case| case.around.offered = ["n1", "n2"].map(|name| (name.to_owned(), text.to_owned())).into()
+        move |case: &mut Case| {
+            case.around.available.clear();
+            case.around.offered = ["n1", "n2"].map(|name| (name.to_owned(), text.to_owned())).into();
+        }
     };
     for (text, expected) in [
         ("1:10.11.19-0+deb12u1", Passed),

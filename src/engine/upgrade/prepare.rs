@@ -1,0 +1,82 @@
+//! Everything that can fail and can be tried while a node still serves: the packages, the disk, the configuration.
+
+use super::hosts::Command;
+use super::observe;
+use super::runner::Runner;
+use super::steps::StepNote;
+use crate::event::UpgradeEvent;
+use crate::host::Outcome;
+
+/// How `host.sh` says that it cannot check something on this host.
+const NOT_CHECKED: Outcome = Outcome::Failed(3);
+
+impl Runner<'_> {
+    /// Before the first node stops, all hosts are prepared: a fault on the last one would leave the versions mixed.
+    pub(super) async fn prepare(&mut self, name: &str) -> StepNote {
+        if self.hosts.uses_packages() && !self.touched {
+            let turns = self.plan.turns();
+            for later in turns.iter().skip_while(|turn| turn.node != name).skip(1) {
+                self.prepare_one(&later.node).await?;
+            }
+        }
+        self.prepare_one(name).await
+    }
+
+    async fn prepare_one(&self, name: &str) -> StepNote {
+        let refused = |what: &str, why: String| format!("{what} on {name}: {why}. It serves as before.");
+        let target = &self.plan.target;
+        if !target.restart && self.hosts.has(Command::Prepare) {
+            let finished = self.command(name, Command::Prepare).await;
+            if !finished.succeeded() {
+                return Err(refused("The prepare command failed", finished.why()));
+            }
+            let seconds = finished.took.as_secs_f64();
+            self.report(
+                UpgradeEvent::Prepared { seconds },
+                name,
+                format!("{} is at hand after {seconds:.1} s.", target.text),
+            );
+        }
+        if !self.hosts.uses_packages() {
+            return Ok(String::new());
+        }
+        if !target.restart && !self.hosts.is_given(Command::UpgradeTables) {
+            let login = self.hosts.try_out(name, &["try_login"]).await;
+            if !login.succeeded() {
+                return Err(refused("mariadb-upgrade could not log in as root", login.why()));
+            }
+        }
+        self.try_configuration(name).await.map_err(|why| refused("The configuration is not accepted", why))?;
+        Ok(String::new())
+    }
+
+    /// Has the server that is to start read the configuration.
+    async fn try_configuration(&self, name: &str) -> Result<(), String> {
+        let unchecked =
+            |why: &str| self.hint(name, format!("Its configuration is checked only after its stop: {why}."));
+        if self.hosts.is_given(Command::Configure) {
+            unchecked("`configure` changes it then");
+            return Ok(());
+        }
+        let plugins = observe::plugins(self.connector, self.node(name)?).await.map_err(|error| error.to_string())?;
+        let target = &self.plan.target;
+        let action = if target.restart { "try_installed" } else { "try_new" };
+        let tried = self.hosts.try_out(name, &[action, &target.text, &plugins.join(";")]).await;
+        if tried.outcome == NOT_CHECKED {
+            unchecked("only packages of apt are tried before they are installed");
+            return Ok(());
+        }
+        if !tried.succeeded() {
+            return Err(tried.why());
+        }
+        // The provider is loaded only by a real start, and that fails on an option which it does not know.
+        let Ok(facts) = self.look_at(name).await.facts else { return Ok(()) };
+        let printed = tried.stdout();
+        let options = printed.lines().find_map(|line| line.strip_prefix("provider-options=")).unwrap_or_default();
+        let names = options.split(';').filter_map(|option| Some(option.split_once('=')?.0));
+        // Options of TLS are listed only while it is on.
+        let mut unknown =
+            names.filter(|name| !facts.provider_options.contains_key(*name) && !name.starts_with("socket.ssl"));
+        unknown.next().map_or(Ok(()), |name| Err(format!("the provider has no option `{name}`")))
+    }
+}

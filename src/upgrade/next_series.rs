@@ -1,0 +1,118 @@
+//! What a step to another series changes for this cluster. `docs/upgrade-series.md` says how the facts were found.
+
+use std::collections::BTreeMap;
+
+use super::check_names::{Check, Subject};
+use super::series::{Jump, jump, path};
+use crate::ddl::knowledge::reserved_since;
+use crate::sql::ServerVersion;
+
+/// What the cluster holds that another series treats in another way.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Inventory {
+    /// Tables WITH SYSTEM VERSIONING.
+    pub versioned_tables: Vec<String>,
+    /// Tables and columns whose names some version reserves: the whole name, and the word.
+    pub names: Vec<(String, String)>,
+    /// The libraries of its plugins.
+    pub plugins: Vec<String>,
+    /// The global variables of a node that is still to be upgraded.
+    pub variables: BTreeMap<String, String>,
+}
+
+/// From here on a current row ends in 2106, not in 2038, and that end is a part of its key (MDEV-32188).
+const LONGER_TIMESTAMP: ServerVersion = ServerVersion::new(11, 5, 0);
+
+/// Defaults that clients notice: the variable, the first version with the new default, the old one, and what changes.
+#[rustfmt::skip]
+const DEFAULTS: &[(&str, ServerVersion, &str, &str)] = &[
+    ("explicit_defaults_for_timestamp", ServerVersion::new(10, 10, 0), "OFF", "ON, so new TIMESTAMP columns get no automatic value"),
+    ("histogram_type", ServerVersion::new(11, 0, 0), "DOUBLE_PREC_HB", "JSON_HB, with a new cost model: query plans may change"),
+    ("have_ssl", ServerVersion::new(11, 4, 0), "DISABLED", "YES, with a certificate that the server makes itself"),
+    ("collation_server", ServerVersion::new(11, 5, 0), "utf8mb4_general_ci", "utf8mb4_uca1400_ai_ci, also for new tables that name only a character set"),
+    ("character_set_server", ServerVersion::new(11, 6, 0), "latin1", "utf8mb4"),
+    ("innodb_snapshot_isolation", ServerVersion::new(11, 6, 2), "OFF", "ON, so a transaction that changes a row which has changed since its snapshot fails with error 1020"),
+];
+
+/// None where the nodes stay in their series, or go back.
+pub(super) fn checks(subject: &Subject) -> Vec<Check> {
+    let to = subject.target.version;
+    let Some(from) = subject.from().into_iter().find(|from| matches!(jump(*from, to), Jump::Series | Jump::TooFar))
+    else {
+        return Vec::new();
+    };
+    let mut checks = vec![step(from, to)];
+    match &subject.around.inventory {
+        Ok(held) => checks.extend([
+            versioned(held, from, to),
+            defaults(held, from, to),
+            reserved(held, from, to),
+            plugins(held),
+        ]),
+        Err(why) => {
+            checks.push(Check::unseen("series-changes", format!("It is unknown what changes for this cluster: {why}")))
+        }
+    }
+    checks
+}
+
+fn step(from: ServerVersion, to: ServerVersion) -> Check {
+    const CODE: &str = "unsupported-step";
+    const NO_DDL: &str =
+        "DDL must wait until the last node is done, that of applications too: the series make different tables of it.";
+    if jump(from, to) == Jump::Series {
+        return Check::warn(CODE, format!("MariaDB supports this step as a rolling upgrade. {NO_DDL}"));
+    }
+    let through = path(from, to).map_or(String::new(), |path| format!(" The supported path is {path}."));
+    Check::fail(CODE, format!("MariaDB does not support this step as a rolling upgrade.{through} {NO_DDL}"))
+        .acceptable()
+}
+
+fn versioned(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
+    const CODE: &str = "versioned-tables";
+    if held.versioned_tables.is_empty() || from >= LONGER_TIMESTAMP || to < LONGER_TIMESTAMP {
+        return Check::pass(CODE, "No system-versioned table is stored in another way.");
+    }
+    let text = format!(
+        "A write to {} gets a node voted out while the series are mixed: they mark current rows differently. Accept this only if \
+         nothing writes there until the end.",
+        held.versioned_tables.join(", ")
+    );
+    Check::fail(CODE, text).acceptable()
+}
+
+fn defaults(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
+    const CODE: &str = "changed-defaults";
+    let changed = DEFAULTS.iter().filter(|(name, since, old, _)| {
+        from < *since && *since <= to && held.variables.get(*name).is_some_and(|value| value == old)
+    });
+    let changed: Vec<String> = changed.map(|(name, _, old, new)| format!("{name} from {old} to {new}")).collect();
+    if changed.is_empty() {
+        return Check::pass(CODE, "No default that clients notice is known to change.");
+    }
+    // A package may take such a line out of the file that it ships.
+    Check::warn(CODE, format!("Unless a file of your own sets them, these change: {}.", changed.join("; ")))
+}
+
+fn reserved(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
+    const CODE: &str = "reserved-words";
+    let is_new = |word: &str| reserved_since(word).is_some_and(|since| from < since && since <= to);
+    let names: Vec<&str> = held.names.iter().filter(|(_, word)| is_new(word)).map(|(name, _)| name.as_str()).collect();
+    if names.is_empty() {
+        return Check::pass(CODE, "No name of a table or column becomes a reserved word.");
+    }
+    Check::warn(
+        CODE,
+        format!("These names become reserved words, and queries fail without backticks: {}.", names.join(", ")),
+    )
+}
+
+fn plugins(held: &Inventory) -> Check {
+    match held.plugins.as_slice() {
+        [] => Check::pass("plugins", "No plugin is loaded from a library."),
+        all => Check::warn(
+            "plugins",
+            format!("These libraries are needed in a build for the new series: {}.", all.join(", ")),
+        ),
+    }
+}
