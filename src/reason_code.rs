@@ -35,3 +35,5 @@ pub(crate) const VIOLATIONS: &str = "violations";
 pub(crate) const TOI_IN_A_WINDOW: &str = "toi-in-a-window";
 /// How long TOI would stop the writes is not known.
 pub(crate) const STALL_UNKNOWN: &str = "stall-unknown";
+/// The server is newer than any that the tests have met.
+pub(crate) const UNTESTED_VERSION: &str = "untested-version";

@@ -49,7 +49,8 @@ pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Program
         let (database, table): (String, String) = (row.get(0)?, row.get(2)?);
         let dialect = dialect.with_sql_mode(&row.get::<String>(5)?);
         let mut trigger = program(ObjectKind::Trigger, database.clone(), row.get(1)?, row.get(4)?, dialect);
-        let verb = Verb::of_trigger(&row.get::<String>(3)?);
+        // From 12.0 on a trigger may have several events. Any of them ties it to its table.
+        let verb = row.get::<String>(3)?.split(',').find_map(|event| Verb::of_trigger(event.trim()));
         trigger.on = verb.map(|verb| (TableName::new(database, table), verb));
         seen.all.push(trigger);
     }

@@ -48,6 +48,8 @@ pub struct ServerProfile {
     pub slave_type_conversions: String,
     /// `binlog_row_image` is FULL, the default.
     pub full_row_image: bool,
+    /// `binlog_row_metadata` is FULL, so row events name their columns.
+    pub full_row_metadata: bool,
     /// `time_zone`, upper case.
     pub time_zone: String,
     /// `system_time_zone`, upper case; empty where it is not known.
@@ -72,6 +74,7 @@ impl ServerProfile {
             keeps_history: false,
             slave_type_conversions: String::new(),
             full_row_image: true,
+            full_row_metadata: false,
             time_zone: "SYSTEM".to_owned(),
             system_time_zone: String::new(),
         }
@@ -119,6 +122,7 @@ impl ServerProfile {
             "innodb_page_size" => self.page_size = value.parse().unwrap_or(self.page_size),
             "system_versioning_alter_history" => self.keeps_history = matches!(value.as_str(), "KEEP" | "1"),
             "slave_type_conversions" => self.slave_type_conversions = value,
+            "binlog_row_metadata" => self.full_row_metadata = value == "FULL",
             "binlog_row_image" => self.full_row_image = value == "FULL",
             "innodb_default_row_format" => self.settings.row_format = value,
             "default_storage_engine" | "storage_engine" => self.settings.engine = engine_name(&value),

@@ -172,6 +172,11 @@ fn totals(plan: &Plan) -> String {
     }
 }
 
+/// What is said of a server that no test has met.
+pub(crate) fn untested(plan: &Plan) -> String {
+    format!("MariaDB {} is newer than any that `schema` was tested with.", printable(&plan.server_version))
+}
+
 /// What a calibration has measured, in a line.
 pub fn calibration(costs: &Costs) -> String {
     // For a row of usual length, with one key.
@@ -396,6 +401,9 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
 }
 
 fn end(page: &mut String, plan: &Plan, detail: Detail) {
+    if plan.dialect().version.is_untested() {
+        let _ = writeln!(page, "{}", untested(plan));
+    }
     let compared = plan.statements.iter().flat_map(|statement| &statement.verify_rows);
     let compared: Vec<String> = compared.map(ToString::to_string).collect();
     if !compared.is_empty() && !plan.passes.is_empty() {

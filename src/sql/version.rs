@@ -34,6 +34,11 @@ impl ServerVersion {
         (self.major, self.minor)
     }
 
+    /// Whether it is newer than any server that the tests have met.
+    pub(crate) fn is_untested(self) -> bool {
+        self.series() > (11, 8)
+    }
+
     /// Whether only the series was named: no release that is meant for use ends in 0.
     pub(crate) const fn is_series(self) -> bool {
         self.patch == 0

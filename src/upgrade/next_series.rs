@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::check_names::{Check, Subject};
 use super::series::{Jump, jump, path};
 use crate::ddl::knowledge::reserved_since;
+use crate::reason_code::UNTESTED_VERSION;
 use crate::sql::ServerVersion;
 
 /// What the cluster holds that another series treats in another way.
@@ -42,6 +43,10 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
         return Vec::new();
     };
     let mut checks = vec![step(from, to)];
+    if to.is_untested() {
+        let text = format!("No test has met {}. What it changes is known only in part.", subject.target);
+        checks.push(Check::fail(UNTESTED_VERSION, text).acceptable());
+    }
     match &subject.around.inventory {
         Ok(held) => checks.extend([
             versioned(held, from, to),

@@ -156,9 +156,9 @@ async fn faults_stop_it_while_all_serve() -> Result<(), Error> {
         (&append("innodb_flush_method = nonsense"), "nonsense", &take_back),
         (&append("wsrep_provider_options = gcache.sise=1G"), "gcache.sise", &take_back),
     ] {
-        ALL.iter().skip(1).for_each(|host| drop(hosts.on(*host, fault)));
+        hosts.on(2, fault);
         refused(&["--to", &new], words);
-        ALL.iter().skip(1).for_each(|host| drop(hosts.on(*host, repair)));
+        hosts.on(2, repair);
     }
     hosts.on(3, &append("max_connections = many"));
     refused(&["--restart"], "max_connections");

@@ -18,8 +18,9 @@ use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::check::Verdict;
+use crate::plan::check::{Finding, Verdict};
 use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
+use crate::reason_code::UNTESTED_VERSION;
 use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
@@ -232,6 +233,18 @@ async fn run_paced(
     }
     let mut warnings = planned.findings.clone();
     warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()));
+    if plan.dialect().version.is_untested() {
+        let untested = Finding::new(
+            UNTESTED_VERSION,
+            Verdict::Warned,
+            report::plan::untested(&plan),
+            "Try the migration on staging first.",
+        );
+        if options.format == RunFormat::Ndjson {
+            engine::report_checks(std::slice::from_ref(&untested), view);
+        }
+        warnings.push(untested);
+    }
     warnings.extend(paced.into_iter().filter(|finding| finding.verdict == Verdict::Warned));
     if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
         output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());

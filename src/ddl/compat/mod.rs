@@ -10,6 +10,7 @@ mod guard;
 mod guard_tables;
 mod inverse;
 mod keys;
+mod newer_servers;
 mod preparation;
 mod references;
 mod rejected_writes;
@@ -95,6 +96,7 @@ pub fn rolling(statement: &Statement, text: &str, applied: &Applied, profile: &S
         }
         _ => whole(&mut sides, statement),
     }
+    newer_servers::judge(&mut sides, profile);
     let table = applied.before.as_deref();
     let asked = |counts: fn(Limit) -> bool| table.and_then(|table| guard(table, &sides.misfits, counts));
     let window = sides

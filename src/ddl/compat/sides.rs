@@ -11,7 +11,7 @@ use crate::ddl::{Compatibility, Condition, Flow, Reason, Verdict};
 pub(super) struct Sides {
     old_to_new: Flow,
     new_to_old: Flow,
-    conditions: Vec<Condition>,
+    pub(super) conditions: Vec<Condition>,
     seen: BTreeSet<String>,
     /// Why it is unsafe.
     pub(super) why: Vec<Reason>,

@@ -474,7 +474,7 @@ impl<'a> Alteration<'a> {
         }
         pending.sort_by_key(|(at, _)| *at);
         for (_, key) in pending {
-            self.problems.extend(self.table.add_pending(key).err());
+            self.problems.extend(self.table.add_pending(key, self.settings).err());
         }
         for def in defs {
             self.table.add_column_checks(def, self.text);

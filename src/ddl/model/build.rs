@@ -89,7 +89,7 @@ impl Table {
         pending.extend(create.foreign_keys.iter().map(|key| (key.span.start, foreign(key))));
         pending.sort_by_key(|(at, _)| *at);
         for (_, key) in pending {
-            table.incomplete |= table.add_pending(key).is_err();
+            table.incomplete |= table.add_pending(key, settings).is_err();
         }
         for def in &create.columns {
             table.add_column_checks(def, text);
@@ -189,7 +189,7 @@ impl Table {
         }
     }
 
-    pub(super) fn add_pending(&mut self, pending: PendingKey<'_>) -> Result<(), Refusal> {
+    pub(super) fn add_pending(&mut self, pending: PendingKey<'_>, settings: &Settings) -> Result<(), Refusal> {
         match pending {
             PendingKey::Key(def) => self.add_key_def(def),
             PendingKey::Column(column, key) => {
@@ -198,7 +198,9 @@ impl Table {
                 self.add_key(Key { kind, parts, ..Key::default() });
                 Ok(())
             }
-            PendingKey::ForeignKey(name, columns, references) => self.add_foreign_key(name, &columns, references),
+            PendingKey::ForeignKey(name, columns, references) => {
+                self.add_foreign_key(name, &columns, references, settings)
+            }
         }
     }
 
@@ -207,6 +209,7 @@ impl Table {
         name: Option<&Ident>,
         columns: &[&str],
         references: &References,
+        settings: &Settings,
     ) -> Result<(), Refusal> {
         let mut ids = Vec::with_capacity(columns.len());
         for column in columns {
@@ -224,7 +227,7 @@ impl Table {
         if !self.is_innodb() {
             return Ok(());
         }
-        let name = key_name.unwrap_or_else(|| self.free_foreign_key_name());
+        let name = key_name.unwrap_or_else(|| self.free_foreign_key_name(settings));
         self.foreign_keys.push(ForeignKey {
             name,
             columns: ids,
@@ -242,8 +245,9 @@ impl Table {
     }
 
     /// InnoDB numbers the foreign keys of a table on from the highest number in use.
-    fn free_foreign_key_name(&self) -> String {
-        let prefix = format!("{}_ibfk_", self.name);
+    fn free_foreign_key_name(&self, settings: &Settings) -> String {
+        let prefix =
+            if settings.names_foreign_keys_by_table() { String::new() } else { format!("{}_ibfk_", self.name) };
         let numbers = self.foreign_keys.iter().filter_map(|key| key.name.strip_prefix(&prefix)?.parse::<u32>().ok());
         format!("{prefix}{}", numbers.max().unwrap_or(0) + 1)
     }

@@ -26,6 +26,11 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// From 12.1 on the name of a foreign key is unique within its table only, and one that the server gives is a number (MDEV-28933).
+    pub(crate) fn names_foreign_keys_by_table(&self) -> bool {
+        self.dialect.version >= ServerVersion::new(12, 1, 0)
+    }
+
     /// The name of a database or a table as the server keeps it.
     pub fn fold<'n>(&self, name: &'n str) -> std::borrow::Cow<'n, str> {
         self.dialect.fold(name)

@@ -165,7 +165,7 @@ fn duplicate(scene: &Scene<'_>, name: &Ident, before: Option<&Table>, table: &Ta
             && scene.same_database(other.database.as_deref(), table.database.as_deref())
             && of_it(other) > 0
     });
-    if let Some(other) = elsewhere {
+    if let Some(other) = elsewhere.filter(|_| !scene.profile.settings.names_foreign_keys_by_table()) {
         let text = format!(
             "The foreign key `{}` is there already, in {}: its name is the only one in the database.",
             name.value, other.name
