@@ -29,7 +29,6 @@ pub(crate) use gcache::TransferForecast;
 pub(crate) use machine::{
     Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
 };
-pub(crate) use next_series::Inventory;
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::spares;
@@ -37,6 +36,6 @@ pub(crate) use render::human;
 pub(crate) use series::needs_what_fails;
 pub(crate) use settings::{OwnSettings, changed_variables};
 pub(crate) use shutdown::{End, Process, end};
-pub(crate) use surroundings::Surroundings;
+pub(crate) use surroundings::{Inventory, Surroundings};
 pub(crate) use target::{Runs, Target};
 pub(crate) use timers::{JOIN_OPTIONS, evicts, shortened, slow_timers, timers_as_option, timers_as_variables};

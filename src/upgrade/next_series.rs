@@ -1,25 +1,11 @@
 //! What a step to another series changes for this cluster. `docs/upgrade-series.md` says how the facts were found.
 
-use std::collections::BTreeMap;
-
 use super::check_names::{Check, Subject};
 use super::series::{Jump, jump, path};
+use super::surroundings::Inventory;
 use crate::ddl::knowledge::reserved_since;
 use crate::reason_code::UNTESTED_VERSION;
 use crate::sql::ServerVersion;
-
-/// What the cluster holds that another series treats in another way.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Inventory {
-    /// Tables WITH SYSTEM VERSIONING.
-    pub versioned_tables: Vec<String>,
-    /// Tables and columns whose names some version reserves: the whole name, and the word.
-    pub names: Vec<(String, String)>,
-    /// The libraries of its plugins.
-    pub plugins: Vec<String>,
-    /// The global variables of a node that is still to be upgraded.
-    pub variables: BTreeMap<String, String>,
-}
 
 /// From here on a current row ends in 2106, not in 2038, and that end is a part of its key (MDEV-32188).
 const LONGER_TIMESTAMP: ServerVersion = ServerVersion::new(11, 5, 0);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Inventory, ProviderVersion, Target};
+use super::{ProviderVersion, Target};
 
 /// What is known besides the nodes' own words.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +48,19 @@ pub(crate) struct Surroundings {
     pub quick_timers: bool,
     /// Whether the start command hands the returning node its options.
     pub start_takes_join_options: bool,
+}
+
+/// What the cluster holds that another series treats in another way.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Inventory {
+    /// Tables WITH SYSTEM VERSIONING.
+    pub versioned_tables: Vec<String>,
+    /// Tables and columns whose names some version reserves: the whole name, and the word.
+    pub names: Vec<(String, String)>,
+    /// The libraries of its plugins.
+    pub plugins: Vec<String>,
+    /// The global variables of a node that is still to be upgraded.
+    pub variables: BTreeMap<String, String>,
 }
 
 impl Default for Surroundings {

@@ -160,7 +160,7 @@ async fn faults_stop_it_while_all_serve() -> Result<(), Error> {
         refused(&["--to", &new], words);
         hosts.on(2, repair);
     }
-    hosts.on(3, &append("max_connections = many"));
+    hosts.on(3, &append("max_connections = lots"));
     refused(&["--restart"], "max_connections");
     hosts.on(3, &take_back);
 

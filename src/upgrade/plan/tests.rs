@@ -140,7 +140,7 @@ fn each_thing_that_is_wrong_is_named() {
     check(runs("10.11.19-MariaDB"), "one-version", Warned);
     check(runs("10.11.17-MariaDB"), "one-version", Failed);
     check(|case| case.target = "10.11.17", "target", Failed);
-    check(|case| case.target = "12.3.1", "target", Failed);
+    check(|case| case.target = "12.3.1", "untested-version", Failed);
     check(|case| case.direction = Direction::Back, "target", Failed);
     check(global(0, "innodb_fast_shutdown", "2"), "clean-shutdown", Failed);
     check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
@@ -264,6 +264,7 @@ fn a_release_or_a_package_of_the_same_numbers_is_not_taken_for_another() {
     let mut case = case();
     on("10.11.19-MariaDB-log", "10.11.19-1.el9")(&mut case);
     let target = Target::parse(case.target).unwrap();
+    case.around.available.clear();
     let accepted = make(&case.nodes, &case.around, &target, case.direction, &["package-revision".to_owned()]);
     assert_eq!((turns(&accepted), accepted.verdict()), (all.into(), Verdict::Warned));
     // Beside nodes that are still to be upgraded it does not stand in the way.
