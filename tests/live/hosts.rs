@@ -242,7 +242,7 @@ async fn the_next_series_killed_at_each_step() -> Result<(), Error> {
         assert!(hosts.on(host, "cat /var/lib/mysql/mariadb_upgrade_info").starts_with("11.8."));
         // The column is new in 11.7.
         hosts.value(host, "select Options from mysql.servers");
-        assert_eq!(hosts.value(host, "select @@wsrep_provider_evs_keepalive_period + 0"), "1");
+        assert_eq!(hosts.value(host, "select @@wsrep_provider_evs_keepalive_period = 1"), "1");
     }
     hosts.assert_unnoticed("10.11 to 11.8, killed at each step", clients).await
 }
