@@ -147,7 +147,7 @@ try_new() {
 }
 
 try_installed() {
-  mariadbd --version | grep -qF " $1-" || fail "The installed server is not $1, so a restart would be an upgrade"
+  mariadbd --no-defaults --version | grep -qF " $1-" || fail "The installed server is not $1, so a restart would be an upgrade"
   plugins=$2
   make_scratch
   read_options_beside mariadbd
