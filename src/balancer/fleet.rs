@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, Error, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
+use super::{Balancer, Error, Hazards, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
@@ -58,6 +58,13 @@ pub struct FleetSaved {
     pub node: String,
     /// By the label of the balancer.
     pub balancers: BTreeMap<String, SavedState>,
+}
+
+impl FleetSaved {
+    /// Whether a balancer only lets go of the node when it is desynced. Its drain then includes `wsrep_desync=ON`.
+    pub fn drains_by_desync(&self) -> bool {
+        self.balancers.values().any(|state| matches!(state, SavedState::Kubernetes(found) if found.by_desync))
+    }
 }
 
 impl Fleet {
@@ -247,6 +254,20 @@ impl Fleet {
         patiently(|| Box::pin(self.traffic())).await
     }
 
+    /// What the balancers' platforms would do to a roll.
+    ///
+    /// # Errors
+    /// When a balancer cannot be seen.
+    pub(crate) async fn hazards(&self) -> Result<Hazards, Error> {
+        let mut all = Hazards::default();
+        for balancer in &self.balancers {
+            let Hazards { found, sync_wait } = patiently(|| balancer.hazards()).await?;
+            all.found.extend(found);
+            all.sync_wait |= sync_wait;
+        }
+        Ok(all)
+    }
+
     /// The queries that each balancer has seen and that hold one of these names, with its label.
     pub async fn queries(&self, names: &[String]) -> Vec<(String, Result<Option<Kept>, Error>)> {
         let mut all = Vec::new();
@@ -353,6 +374,17 @@ impl Fleet {
                 }
             }
             return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Waits until the health checks have taken a desynced node out ([`FleetSaved::drains_by_desync`]).
+    ///
+    /// # Errors
+    /// The balancer that goes on sending sessions, or cannot be seen.
+    pub(crate) async fn wait_until_unready(&self, node: &str) -> Result<(), Error> {
+        for balancer in &self.balancers {
+            patiently(|| balancer.wait_until_unready(node)).await?;
         }
         Ok(())
     }

@@ -11,7 +11,9 @@ mod empty_node;
 mod error;
 mod fleet;
 mod haproxy;
+mod https;
 mod idle;
+mod kubernetes;
 mod maxscale;
 mod open;
 mod password;
@@ -32,15 +34,16 @@ pub use error::{Error, Trouble};
 pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
+pub use kubernetes::nodes_of;
 pub use view::{NodeView, Place, Standing, Traffic, View};
 
 /// Every address of every node, `IP:PORT`.
 type Addresses = BTreeMap<String, Vec<String>>;
 
 /// A load balancer that was recognised, in the words of the configuration.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recognised {
-    /// `haproxy`, `proxysql`, `maxscale`.
+    /// `haproxy`, `proxysql`, `maxscale`, `kubernetes`.
     pub kind: &'static str,
     /// Where it takes commands.
     pub address: String,
@@ -83,6 +86,11 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
+    /// What its platform would do to a roll. Changes nothing.
+    fn hazards(&self) -> Pending<'_, Hazards> {
+        Box::pin(async { Ok(Hazards::default()) })
+    }
+
     /// What is there now and has to be put back later. Changes nothing, and refuses where a drain must not begin.
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState>;
 
@@ -94,6 +102,11 @@ pub trait Balancer: Send + Sync {
 
     /// Keeps new sessions away from `node`, reads that back, and keeps away whatever would undo it.
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()>;
+
+    /// Waits until its health check has taken a desynced node out, where that is the drain ([`FleetSaved::drains_by_desync`]).
+    fn wait_until_unready<'a>(&'a self, _node: &'a str) -> Pending<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// Whether the drain still holds, and the sessions that are left.
     fn watch<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch>;
@@ -134,8 +147,28 @@ pub enum SavedState {
     Proxysql(proxysql::BeforeDrain),
     /// A server of a MaxScale.
     Maxscale(maxscale::BeforeDrain),
+    /// The Services and pods of a StatefulSet.
+    Kubernetes(kubernetes::BeforeDrain),
     /// What a script said.
     Command(command::BeforeDrain),
+}
+
+/// What a platform would do to a roll.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Hazards {
+    /// Each is a reason not to begin.
+    pub found: Vec<Hazard>,
+    /// The bits of `wsrep_sync_wait` with which its liveness probe hangs on a node in RSU.
+    pub sync_wait: u64,
+}
+
+/// Something that would end a node in mid-DDL, or fight its drain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hazard {
+    /// What it is.
+    pub saw: String,
+    /// What to do about it.
+    pub advice: &'static str,
 }
 
 /// Queries that a balancer has seen.

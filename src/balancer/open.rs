@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::command::Command;
 use super::haproxy::HaProxy;
+use super::kubernetes::Kubernetes;
 use super::maxscale::MaxScale;
 use super::password::Password;
 use super::proxysql::ProxySql;
@@ -109,6 +110,7 @@ fn open(one: &BalancerSettings, nodes: &[Node]) -> Result<Vec<Box<dyn Balancer>>
                 })
                 .collect()
         }
+        BalancerKind::Kubernetes(at) => vec![boxed(Kubernetes::new(one.name.clone(), at, names, timeout))],
         BalancerKind::Command(command) => {
             let nodes = nodes.iter().map(|node| (node.name.clone(), node.address.to_string())).collect();
             vec![boxed(Command::new(one.name.clone(), command.command.clone(), names, nodes, timeout))]

@@ -1,7 +1,9 @@
 //! `[[balancer]]`: one typed struct for each kind.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use super::{Address, PasswordSource};
@@ -39,6 +41,8 @@ pub enum BalancerKind {
     ProxySql(ProxySql),
     /// MaxScale, by its REST API.
     MaxScale(MaxScale),
+    /// The Services of a StatefulSet, by the API server.
+    Kubernetes(Kubernetes),
     /// A site's own script.
     Command(Command),
     /// Nothing: clients are kept away by other means.
@@ -82,6 +86,41 @@ pub struct MaxScale {
     pub token: Option<PasswordSource>,
     /// The certificate authority (PEM) of the REST API.
     pub ca: Option<PathBuf>,
+}
+
+/// A StatefulSet, written `NAMESPACE/NAME`.
+#[derive(Clone, Debug)]
+pub struct Kubernetes {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The kubeconfig, where it is not the one that kubectl would use.
+    pub kubeconfig: Option<PathBuf>,
+}
+
+impl FromStr for Kubernetes {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // Both become parts of a URL.
+        let is_name = |part: &str| {
+            part.starts_with(|first: char| first.is_ascii_alphanumeric())
+                && part.chars().all(|one| matches!(one, 'a'..='z' | '0'..='9' | '-' | '.'))
+        };
+        match text.split_once('/') {
+            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
+                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned(), kubeconfig: None })
+            }
+            _ => Err(format!("`{text}` is not NAMESPACE/NAME of a StatefulSet")),
+        }
+    }
+}
+
+impl fmt::Display for Kubernetes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
 }
 
 /// A site's own script.

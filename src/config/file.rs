@@ -114,6 +114,7 @@ pub(super) struct Balancer {
     pub(super) token_command: Option<Text>,
     pub(super) hostgroups: Option<Vec<u32>>,
     pub(super) ca: Option<Text>,
+    pub(super) kubeconfig: Option<Text>,
     pub(super) command: Option<OneOrMany>,
     pub(super) timeout: Option<Text>,
 }

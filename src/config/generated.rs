@@ -32,7 +32,7 @@ pub struct Draft {
 /// A `[[balancer]]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DraftBalancer {
-    /// `haproxy`, `proxysql`, `maxscale`.
+    /// `haproxy`, `proxysql`, `maxscale`, `kubernetes`.
     pub kind: String,
     /// Where it takes commands.
     pub address: String,

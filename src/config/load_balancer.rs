@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::file::{self, OneOrMany, Text};
 use super::load::Source;
 use super::{
-    Address, BalancerKind, BalancerSettings, Command, ConfigError, HaProxy, MaxScale, PasswordSource, ProxySql,
-    ServerNames, suggest,
+    Address, BalancerKind, BalancerSettings, Command, ConfigError, HaProxy, Kubernetes, MaxScale, PasswordSource,
+    ProxySql, ServerNames, suggest,
 };
 
 /// How long one command or request may take when nothing else is said.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The words for the kinds.
-const KINDS: [&str; 5] = ["haproxy", "proxysql", "maxscale", "command", "none"];
+const KINDS: [&str; 6] = ["haproxy", "proxysql", "maxscale", "kubernetes", "command", "none"];
 
 impl Source<'_> {
     pub(super) fn balancer(
@@ -59,6 +59,17 @@ impl Source<'_> {
                 },
                 ca: raw.ca.take().map(|path| self.resolve(&path)),
             }),
+            "kubernetes" => {
+                let [address] = &texts(raw.address.take(), "address")?[..] else {
+                    return Err(self.error(span, "`address` is one StatefulSet, as NAMESPACE/NAME"));
+                };
+                let at =
+                    address.get_ref().parse().map_err(|why| self.error(address.span(), format!("`address`: {why}")))?;
+                BalancerKind::Kubernetes(Kubernetes {
+                    kubeconfig: raw.kubeconfig.take().map(|path| self.resolve(&path)),
+                    ..at
+                })
+            }
             "command" => BalancerKind::Command(Command {
                 command: match raw.command.take() {
                     Some(text) if text.as_one().is_some() => {
@@ -88,6 +99,7 @@ impl Source<'_> {
             ("token_command", raw.token_command.is_some()),
             ("hostgroups", raw.hostgroups.is_some()),
             ("ca", raw.ca.is_some()),
+            ("kubeconfig", raw.kubeconfig.is_some()),
             ("command", raw.command.is_some()),
         ];
         if let Some((key, _)) = left.iter().find(|(_, there)| *there) {
@@ -114,6 +126,7 @@ fn label(word: &str, kind: &BalancerKind) -> String {
             addresses.first().map(Address::to_string)
         }
         BalancerKind::MaxScale(MaxScale { urls, .. }) => urls.first().cloned(),
+        BalancerKind::Kubernetes(at) => Some(at.to_string()),
         BalancerKind::Command(_) | BalancerKind::None => None,
     };
     first.map_or_else(|| word.to_owned(), |first| format!("{word} {first}"))

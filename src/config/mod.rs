@@ -22,7 +22,7 @@ mod units;
 
 pub use address::{Address, NotAnAddress};
 pub use args::ConnectionArgs;
-pub use balancer::{BalancerKind, BalancerSettings, Command, HaProxy, MaxScale, ProxySql, ServerNames};
+pub use balancer::{BalancerKind, BalancerSettings, Command, HaProxy, Kubernetes, MaxScale, ProxySql, ServerNames};
 pub use environment::Environment;
 pub use error::ConfigError;
 pub(crate) use generated::is_untouched;

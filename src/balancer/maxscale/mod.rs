@@ -15,9 +15,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::tls::{RootCerts, TlsConfig};
 
 use self::master::Choice;
+use super::https::{agent, certificates};
 use super::password::Password;
 use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
 use crate::plan::Failover;
@@ -102,17 +103,6 @@ impl Server {
     }
 }
 
-/// Every certificate of a PEM file.
-fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {
-    let mut found = Vec::new();
-    for item in parse_pem(pem) {
-        if let PemItem::Certificate(certificate) = item.map_err(|error| error.to_string())? {
-            found.push(certificate);
-        }
-    }
-    if found.is_empty() { Err("it holds no certificate".to_owned()) } else { Ok(found) }
-}
-
 /// What is asked of the REST API.
 enum HttpMethod {
     Get,
@@ -156,15 +146,7 @@ impl MaxScale {
             let pem = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
             tls = tls.root_certs(RootCerts::new_with_certs(&certificates(&pem).map_err(unreadable)?));
         }
-        let config = ureq::Agent::config_builder()
-            .timeout_global(Some(self.timeout))
-            // The answer's own words say more than the status.
-            .http_status_as_error(false)
-            // A proxy of the environment would see the administrator's password.
-            .proxy(None)
-            .tls_config(tls.build())
-            .build();
-        Ok(config.into())
+        Ok(agent(tls.build(), self.timeout))
     }
 
     async fn request(&self, verb: HttpMethod, path: &str) -> Result<HttpResponse, Error> {
@@ -493,16 +475,6 @@ impl Balancer for MaxScale {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_certificate_of_a_file_counts() {
-        let pem = |text: &str| {
-            format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", BASE64_STANDARD.encode(text))
-        };
-        let found = certificates((pem("root") + &pem("intermediate")).as_bytes()).unwrap();
-        assert_eq!(found.iter().map(Certificate::der).collect::<Vec<_>>(), [&b"root"[..], b"intermediate"]);
-        assert!(certificates(b"no PEM").is_err());
-    }
 
     #[test]
     fn states_are_read_word_by_word() {

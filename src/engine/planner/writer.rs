@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
+use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
@@ -51,6 +52,12 @@ pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[N
 /// What a person must know of the clients before a roll. A node that cannot be asked has a check of its own.
 pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &Plan) -> Vec<Finding> {
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
+    let mut found = platform::findings(connector, &fleet).await;
+    found.extend(of_clients(connector, &fleet, plan).await);
+    found
+}
+
+async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Finding> {
     // The look that comes first shows whether the balancers answer at all.
     let monitors = timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok);
     let Some(monitors) = monitors else { return Vec::new() };
@@ -59,7 +66,7 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &
             let mut others = monitors.clone();
             // Such as the lease of `schema migrate`.
             others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
-            let mut found = Vec::from_iter(bypass(session, &fleet, plan, others).await?);
+            let mut found = Vec::from_iter(bypass(session, fleet, plan, others).await?);
             if plan.writer.as_ref().is_some_and(|writer| writer.node == node.name && writer.pinned) {
                 let mut list = ProcessList::new(session, Vec::new(), monitors.clone(), &plan.policy.ignore_users);
                 let time = if plan.policy.move_pools { Duration::ZERO } else { SAMPLE };

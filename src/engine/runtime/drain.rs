@@ -25,7 +25,29 @@ pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(),
     run.connector.close_kept_sessions().await;
     run.writer.avoid(Some(&saved.node)).await;
     run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
-    run.fleet.drain(saved).await
+    run.fleet.drain(saved).await?;
+    if saved.drains_by_desync() {
+        let unset =
+            |error: ClusterError| Error::new(Trouble::Unreachable, format!("node {}", saved.node), error.to_string());
+        set_desync(&run.connector, &saved.node, "ON").await.map_err(unset)?;
+        run.connector.waits_for(format!("{} is desynced, and its readiness probe has to fail", saved.node));
+        run.fleet.wait_until_unready(&saved.node).await?;
+    }
+    Ok(())
+}
+
+/// Ends a desync that was part of the drain. If that fails the node is not Synced, which the wait for it reports.
+pub(crate) async fn resync(connector: &Connector, saved: &FleetSaved) {
+    if saved.drains_by_desync()
+        && let Err(error) = set_desync(connector, &saved.node, "OFF").await
+    {
+        tracing::warn!("wsrep_desync may still be ON on {}: {error}", saved.node);
+    }
+}
+
+async fn set_desync(connector: &Connector, node: &str, word: &str) -> Result<(), ClusterError> {
+    let set = async |session: &mut Session| session.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await;
+    connector.observe(connector.node(node)?, set).await.map(drop)
 }
 
 /// Waits until no client is left on a drained node. `session` reads its process list; without one the proof rests on what the
@@ -114,8 +136,10 @@ pub(crate) async fn wait_until_ready(
     }
 }
 
-/// The same with the usual limit, and with the error of a balancer.
-pub(crate) async fn ready(connector: &Connector, name: &str) -> Result<Ready, Error> {
+/// The same for a drained node, with the usual limit, and with the error of a balancer.
+pub(crate) async fn ready(connector: &Connector, saved: &FleetSaved) -> Result<Ready, Error> {
+    let name = &saved.node;
+    resync(connector, saved).await;
     let ready = wait_until_ready(connector, name, READY_WITHIN, async || ()).await;
     ready.map_err(|why| Error::new(Trouble::Refused, format!("node {name}"), why))
 }
@@ -134,7 +158,7 @@ pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready)
 
 /// Waits until the node is ready, and admits it.
 pub(crate) async fn put_back(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
-    let ready = ready(&run.connector, &saved.node).await?;
+    let ready = ready(&run.connector, saved).await?;
     admit(run, saved, ready).await
 }
 

@@ -32,7 +32,7 @@ use crate::balancer::{Error, Fleet, FleetSaved};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
-use crate::config::Settings;
+use crate::config::{BalancerKind, Settings};
 use crate::event::{Event, EventSink, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict, faults, sentences};
@@ -82,8 +82,15 @@ impl<'a> Upgrader<'a> {
     /// Reads the commands. Nothing is changed.
     ///
     /// # Errors
-    /// When the configuration cannot be used (exit 2).
+    /// When the configuration cannot be used (exit 2), or the nodes are pods (exit 3).
     pub fn new(settings: &'a Settings, connector: Connector) -> Result<Self, Failure> {
+        if settings.balancers.iter().any(|one| matches!(one.kind, BalancerKind::Kubernetes(_))) {
+            return Err(Failure::refused(
+                "On Kubernetes the operator or the chart owns the version. Nothing was changed.",
+            )
+            .hint("Change the image there. When all pods run it, compare the nodes.")
+            .next("schema verify"));
+        }
         let hosts = Hosts::new(settings, connector.nodes())?;
         let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
         Ok(Self { settings, connector, fleet, hosts })

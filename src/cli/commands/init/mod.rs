@@ -4,6 +4,7 @@ mod accounts;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,7 +18,9 @@ use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names};
-use crate::config::{Address, ConnectionArgs, Draft, DraftBalancer, Login, PasswordSource, Settings, is_untouched};
+use crate::config::{
+    Address, ConnectionArgs, Draft, DraftBalancer, Kubernetes, Login, PasswordSource, Settings, is_untouched,
+};
 use crate::engine::planner::readiness;
 use crate::engine::runtime::pools;
 use crate::failure::{ExitCode, Failure};
@@ -49,6 +52,9 @@ pub(crate) struct Args {
     /// Look for a load balancer there as well: HAProxy's runtime API, ProxySQL's admin port or MaxScale's REST port.
     #[arg(long = "balancer", value_name = "HOST:PORT")]
     balancers: Vec<Address>,
+    /// Take the nodes and the Services from this StatefulSet.
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "balancers")]
+    kubernetes: Option<Kubernetes>,
     #[command(flatten)]
     consent: Consent,
     #[command(flatten)]
@@ -76,10 +82,13 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     };
     let mut settings = Settings::load(known.as_ref().map(|_| file.as_path()), &args.connection)?;
     settings.read_only = !args.create_accounts;
+    if let Some(at) = args.kubernetes.as_ref().filter(|_| settings.nodes.is_empty()) {
+        settings.nodes = block_on(async { Ok(balancer::nodes_of(at).await?) })?;
+    }
     let typed = ask(&mut settings, &args.connection)?;
     let read_only = global.read_only;
     if !global.quiet {
-        output::note(&contacts(&settings, &args.balancers));
+        output::note(&contacts(&settings, &args));
     }
     block_on(async move {
         let connector = discovered(&mut settings).await?;
@@ -89,16 +98,29 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 /// What is about to be contacted.
-fn contacts(settings: &Settings, balancers: &[Address]) -> String {
+fn contacts(settings: &Settings, args: &Args) -> String {
     let named = settings.nodes.iter().map(|node| &node.address);
     let nodes: Vec<String> = named.chain(&settings.discover_from).map(ToString::to_string).collect();
-    let more: String = balancers.iter().map(|address| format!(", and at {address}")).collect();
-    format!(
-        "Logging in as {} at {} and the other nodes of that cluster. Then looking for load balancers, without a login: at \
-         HAProxy's sockets on this machine, at ports 6032 and 8989 here and on the nodes{more}.",
-        settings.login.user,
-        nodes.join(", ")
-    )
+    let more: String = args.balancers.iter().map(|address| format!(", and at {address}")).collect();
+    let then = match &args.kubernetes {
+        Some(at) => format!("reading the Services of {at}"),
+        None => format!(
+            "looking for load balancers, without a login: at HAProxy's sockets on this machine, at ports 6032 and 8989 here and \
+             on the nodes{more}"
+        ),
+    };
+    let (user, nodes) = (&settings.login.user, nodes.join(", "));
+    format!("Logging in as {user} at {nodes} and the other nodes of that cluster. Then {then}.")
+}
+
+/// The load balancers, and notes on what else has answered.
+async fn balancers(args: &Args, connector: &Connector) -> (Vec<Recognised>, Vec<String>) {
+    let Some(at) = &args.kubernetes else { return balancer::find(connector.nodes(), &args.balancers).await };
+    let by_ip = |address: &Address| matches!(address, Address::Tcp { host, .. } if host.parse::<IpAddr>().is_ok());
+    let note =
+        "The pods' names do not resolve here, so the file has their addresses. A pod that restarts gets another one.";
+    let notes = connector.nodes().iter().any(|node| by_ip(&node.address)).then(|| note.to_owned());
+    (vec![Recognised { kind: "kubernetes", address: at.to_string(), ..Recognised::default() }], Vec::from_iter(notes))
 }
 
 /// Where the configuration is to stand, and what is there.
@@ -193,7 +215,7 @@ async fn found(
     read_only: bool,
 ) -> Result<ExitCode, Failure> {
     let ((balancers, notes), seen, pooled) = tokio::join!(
-        balancer::find(connector.nodes(), &args.balancers),
+        balancers(args, connector),
         crate::cluster::facts::observe_all(connector, Duration::from_millis(100)),
         pools::on_any_node(connector, &settings.policy)
     );
@@ -212,7 +234,7 @@ async fn found(
     draft.cluster.extend(encryption(&args.connection)?);
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
     // ProxySQL and MaxScale move their connections themselves.
-    if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| one.kind == "haproxy")) {
+    if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| matches!(one.kind, "haproxy" | "kubernetes"))) {
         print_folded(&format!(
             "Found connections that are in use and stay: {}. They would not leave a node that is drained, so \
              move_pools = true is proposed.",
@@ -363,6 +385,7 @@ fn overview(connector: &Connector, seen: &[NodeObservation], balancers: &[Recogn
     for one in balancers {
         let what = match one.needs_login {
             true => "write down who logs in: the file has the login as a comment".to_owned(),
+            false if one.kind == "kubernetes" => "the Services of this StatefulSet".to_owned(),
             false => format!("backend {}, with {}", one.backends.join(", "), names(one)),
         };
         let _ = writeln!(page, "  {} {}  {}", one.kind, one.address, printable(&what));

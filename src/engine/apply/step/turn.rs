@@ -223,6 +223,7 @@ impl Turns {
                 ))),
             };
         };
+        drain::resync(&cx.run.connector, &saved).await;
         let ready = self.wait_until_ready(cx, node).await.map_err(failed)?;
         drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(cx, error))?;
         cx.seconds.admit += drain::report_admitted(&cx.run, &name, started);

@@ -1,0 +1,252 @@
+//! The Services of a StatefulSet.
+//!
+//! A pod is out when no EndpointSlice of a client Service has it ready. How it gets there depends on the platform (`moves.rs`).
+//! Services count no connections, so the process list alone shows when those that were there have gone.
+
+mod api;
+mod hazards;
+mod login;
+mod moves;
+mod objects;
+mod site;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use self::api::{Api, Patch};
+pub(super) use self::moves::BeforeDrain;
+use self::objects::Service;
+use self::site::{Site, pinned_to};
+use super::{Balancer, Error, Hazards, NodeView, Pending, SavedState, Traffic, Trouble, View, Watch, other_kind};
+use crate::config::{self, Address, Node};
+use crate::plan::Failover;
+
+/// The time between two looks.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How often patches are tried anew that have met a changed object.
+const ROUNDS: u32 = 12;
+/// How long a readiness probe or an operator may take: three failed probes of 30 s, and some time to spare.
+const FOLLOWS_WITHIN: Duration = Duration::from_secs(120);
+/// How long kube-proxy may lag behind an EndpointSlice.
+const PROXY_LAG: Duration = Duration::from_secs(2);
+
+/// One StatefulSet.
+pub(super) struct Kubernetes {
+    api: Api,
+    name: String,
+    /// Node name to pod name.
+    pods: BTreeMap<String, String>,
+}
+
+/// The nodes of a StatefulSet: by their names where those resolve here, else by their addresses of today.
+///
+/// # Errors
+/// When the API server cannot be asked, or no pod has an address.
+pub async fn nodes_of(target: &config::Kubernetes) -> Result<Vec<Node>, Error> {
+    let label = format!("kubernetes {target}");
+    let balancer = Kubernetes::new(label, target, BTreeMap::new(), Duration::from_secs(10));
+    let site = balancer.look().await?;
+    let mut ports = site.containers().filter_map(|one| one["ports"].as_array()).flatten();
+    let named = ports.find(|port| port["name"] == "mysql" || port["name"] == "mariadb");
+    let port = named.and_then(|port| port["containerPort"].as_u64()?.try_into().ok()).unwrap_or(3306);
+    let domain = format!("{}.{}.svc", site.set.spec["serviceName"].as_str().unwrap_or_default(), target.namespace);
+    let mut nodes = Vec::new();
+    for pod in &site.pods {
+        let name = pod.metadata.name.clone();
+        let host = format!("{name}.{domain}");
+        let resolves = tokio::net::lookup_host((host.clone(), port)).await.is_ok();
+        let host = if resolves { Some(host) } else { pod.ip().map(ToOwned::to_owned) };
+        nodes.extend(host.map(|host| Node { name, address: Address::Tcp { host, port } }));
+    }
+    if nodes.is_empty() {
+        return Err(balancer.api.error(Trouble::Unreachable, "No pod of the StatefulSet has an address."));
+    }
+    Ok(nodes)
+}
+
+impl Kubernetes {
+    pub(super) fn new(
+        label: String,
+        at: &config::Kubernetes,
+        pods: BTreeMap<String, String>,
+        timeout: Duration,
+    ) -> Self {
+        Self { api: Api::new(label, at.namespace.clone(), at.kubeconfig.clone(), timeout), name: at.name.clone(), pods }
+    }
+
+    async fn look(&self) -> Result<Site, Error> {
+        Site::look(&self.api, &self.name).await
+    }
+
+    fn pod<'a>(&'a self, node: &'a str) -> &'a str {
+        self.pods.get(node).map_or(node, String::as_str)
+    }
+
+    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+        match saved {
+            SavedState::Kubernetes(found) => Ok(found),
+            _ => Err(other_kind(self.label())),
+        }
+    }
+
+    fn view(&self, site: &Site) -> View {
+        let places = |pod: &str| site.services.iter().map(|service| site.place(service, pod)).collect();
+        View {
+            balancer: self.label().to_owned(),
+            kind: "kubernetes",
+            nodes: self.pods.iter().map(|(node, pod)| NodeView::of(node, places(pod))).collect(),
+            monitors: Vec::new(),
+            last: self.primary(site).into_iter().collect(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// The node at which the Service for writes points.
+    fn primary(&self, site: &Site) -> Option<String> {
+        self.pods.iter().find(|(_, pod)| site.primary() == Some(pod)).map(|(node, _)| node.clone())
+    }
+
+    /// Patches until nothing is left to do.
+    async fn converge(&self, next: impl Fn(&Site) -> Option<Patch>) -> Result<(), Error> {
+        let mut round = 0;
+        while let Some(patch) = next(&self.look().await?) {
+            round += 1;
+            if round > ROUNDS {
+                let Patch { kind, name, .. } = patch;
+                let message = format!("{kind:?} {name} was patched {ROUNDS} times. Something else keeps changing it.");
+                let error = self.api.error(Trouble::NotObeyed, message);
+                return Err(error.hint("Find that controller in its managedFields, and pause it."));
+            }
+            self.api.patch(&patch).await?;
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until none of these Services sends connections to the pod, in kube-proxy too.
+    async fn leave(&self, pod: &str, among: impl Fn(&Service) -> bool) -> Result<(), Error> {
+        let started = Instant::now();
+        loop {
+            let site = self.look().await?;
+            let holds =
+                |service: &&Service| among(service) && (site.routes(service, pod) || pinned_to(service) == Some(pod));
+            let Some(service) = site.services.iter().find(holds) else { break };
+            if started.elapsed() > FOLLOWS_WITHIN {
+                return Err(self.still_routed(service, pod));
+            }
+            sleep(LOOK_EVERY).await;
+        }
+        sleep(PROXY_LAG).await;
+        Ok(())
+    }
+
+    fn still_routed(&self, service: &Service, pod: &str) -> Error {
+        let message =
+            format!("Service {} sends new connections to {pod}, although it is drained.", service.metadata.name);
+        self.api
+            .error(Trouble::NotObeyed, message)
+            .hint("Look at the pod's readiness probe, and at the operator's log.")
+    }
+}
+
+impl Balancer for Kubernetes {
+    fn label(&self) -> &str {
+        &self.api.label
+    }
+
+    fn check(&self) -> Pending<'_, View> {
+        Box::pin(async {
+            let site = self.look().await?;
+            if let Some(pod) = self.pods.values().find(|pod| site.index_of(pod).is_none()) {
+                let error = self.api.error(Trouble::Settings, format!("{pod} is no pod of StatefulSet {}.", self.name));
+                return Err(error.hint("Call the nodes as their pods, or map them with `servers`."));
+            }
+            if site.services.is_empty() {
+                let error = self.api.error(Trouble::Settings, "No Service with a cluster IP selects these pods.");
+                return Err(error.hint("Configure the balancer through which clients come."));
+            }
+            Ok(self.view(&site))
+        })
+    }
+
+    fn observe(&self) -> Pending<'_, View> {
+        Box::pin(async { Ok(self.view(&self.look().await?)) })
+    }
+
+    fn traffic(&self) -> Pending<'_, Option<Traffic>> {
+        Box::pin(async {
+            let failover = self.primary(&self.look().await?).map(|active| {
+                let standbys = self.pods.keys().filter(|node| **node != active);
+                let ranking = [&active].into_iter().chain(standbys).map(|node| (node.clone(), 0)).collect();
+                Failover { active, ranking }
+            });
+            Ok(Some(Traffic { failover, ..Traffic::default() }))
+        })
+    }
+
+    fn hazards(&self) -> Pending<'_, Hazards> {
+        Box::pin(async { Ok(hazards::of(&self.look().await?)) })
+    }
+
+    fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
+        Box::pin(async move {
+            let site = self.look().await?;
+            match hazards::of(&site).found.into_iter().next() {
+                Some(hazard) => Err(self.api.error(Trouble::Refused, hazard.saw).hint(hazard.advice)),
+                None => Ok(SavedState::Kubernetes(BeforeDrain::of(&site, self.pod(node)))),
+            }
+        })
+    }
+
+    fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let (pod, found) = (self.pod(node), self.found(saved)?);
+            self.converge(|site| found.out(site, pod)).await?;
+            // A Service for one pod has no endpoint once that pod is desynced, so it has moved before.
+            self.leave(pod, |service| !found.by_desync || pinned_to(service).is_some()).await
+        })
+    }
+
+    fn wait_until_unready<'a>(&'a self, node: &'a str) -> Pending<'a, ()> {
+        Box::pin(self.leave(self.pod(node), |_| true))
+    }
+
+    fn watch<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
+        Box::pin(async move {
+            let (pod, site) = (self.pod(node), self.look().await?);
+            let holds = self.found(saved)?.out(&site, pod).is_none();
+            match site.services.iter().find(|service| site.routes(service, pod)) {
+                // No patch would mend that.
+                Some(service) if holds => Err(self.still_routed(service, pod)),
+                _ => Ok(Watch { holds, ..Watch::default() }),
+            }
+        })
+    }
+
+    fn admit<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let (pod, found, started) = (self.pod(node), self.found(saved)?, Instant::now());
+            // A pod that does not become ready keeps its Service away, which `missing` reports.
+            while !found.pinned.is_empty() && !self.look().await?.is_ready(pod) && started.elapsed() < FOLLOWS_WITHIN {
+                sleep(LOOK_EVERY).await;
+            }
+            self.converge(|site| found.back(site, pod)).await
+        })
+    }
+
+    fn missing<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
+        Box::pin(async move {
+            let (pod, found, site) = (self.pod(node), self.found(saved)?, self.look().await?);
+            let lacks = |service: &&Service| match found.pinned.contains(&service.metadata.name) {
+                true => !site.routes(service, pod),
+                false => !site.place(service, pod).standing.is_usable(),
+            };
+            let lacking = site.services.iter().find(lacks).filter(|_| found.usable);
+            Ok(lacking.map(|service| format!("{pod} is not ready in Service {}", service.metadata.name)))
+        })
+    }
+}

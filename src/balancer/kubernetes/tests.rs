@@ -1,0 +1,110 @@
+use serde_json::{Value, from_value, json};
+
+use super::api::Patch;
+use super::site::{POD_NAME, Platform, SERVING, Site};
+use super::{BeforeDrain, hazards};
+use crate::balancer::Standing;
+
+/// Three ready pods, and Services with these selectors beside `app`. No EndpointSlice lists a pod.
+fn objects(services: &[(&str, Value)]) -> Value {
+    let pod = |name: &str| {
+        let owners = json!([{"kind": "StatefulSet", "name": "db"}]);
+        json!({"metadata": {"name": name, "resourceVersion": "7", "labels": {"app": "db"}, "ownerReferences": owners},
+               "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+    };
+    let service = |(name, selector): &(&str, Value)| {
+        let mut selector = selector.clone();
+        selector["app"] = json!("db");
+        json!({"metadata": {"name": name}, "spec": {"selector": selector, "clusterIP": "10.96.0.9", "ports": [{"port": 3306}]}})
+    };
+    let services: Vec<Value> = services.iter().map(service).collect();
+    json!({"set": {"metadata": {"name": "db"}}, "pods": (["db-0", "db-1", "db-2"].map(pod)), "services": services, "slices": []})
+}
+
+fn site(platform: Platform, all: &Value) -> Site {
+    fn part<T: serde::de::DeserializeOwned>(value: &Value) -> T {
+        from_value(value.clone()).unwrap()
+    }
+    Site::new(platform, part(&all["set"]), part(&all["pods"]), part(&all["services"]), part(&all["slices"]))
+}
+
+fn operator(resource: Value) -> Platform {
+    Platform::MariaDb(from_value(resource).unwrap())
+}
+
+fn name(patch: Option<Patch>) -> Option<String> {
+    patch.map(|patch| patch.name)
+}
+
+#[test]
+fn the_label_is_put_back_as_it_was() {
+    let mut all = objects(&[("db", json!({SERVING: "true"}))]);
+    all["pods"][1]["metadata"]["labels"][SERVING] = json!("true");
+    let before = site(Platform::Plain, &all);
+    let found = BeforeDrain::of(&before, "db-1");
+    let label = |value: &str| json!({"metadata": {"labels": {SERVING: value}, "resourceVersion": "7"}});
+    assert_eq!((found.out(&before, "db-1").unwrap().body, found.back(&before, "db-1")), (label("false"), None));
+    all["pods"][1]["metadata"]["labels"][SERVING] = json!("false");
+    let drained = site(Platform::Plain, &all);
+    assert_eq!((found.out(&drained, "db-1"), found.back(&drained, "db-1").unwrap().body), (None, label("true")));
+}
+
+#[test]
+fn a_service_for_one_pod_only_moves_to_a_ready_one() {
+    let mut all = objects(&[("db", json!({POD_NAME: "db-0"})), ("db-0-external", json!({POD_NAME: "db-0"}))]);
+    all["pods"][1]["status"] = json!({});
+    let before = site(Platform::OpenStack, &all);
+    let found = BeforeDrain::of(&before, "db-0");
+    let moved = found.out(&before, "db-0").unwrap();
+    assert_eq!((&*moved.name, &moved.body["spec"]["selector"][POD_NAME]), ("db", &json!("db-2")));
+    let asked = found.out(&site(operator(json!({})), &all), "db-0").unwrap();
+    assert_eq!(asked.body["spec"], json!({"galera": {"primary": {"podIndex": 2}}}));
+    all["services"][0]["spec"]["selector"][POD_NAME] = json!("db-2");
+    assert_eq!(name(found.back(&site(Platform::OpenStack, &all), "db-0")).unwrap(), "db");
+    all["pods"][0]["status"] = json!({});
+    assert_eq!(found.back(&site(Platform::OpenStack, &all), "db-0"), None);
+}
+
+#[test]
+fn a_drained_standby_is_none() {
+    let mut all = objects(&[("db", json!({POD_NAME: "db-0"}))]);
+    let before = site(Platform::OpenStack, &all);
+    assert_eq!(name(BeforeDrain::of(&before, "db-1").out(&before, "db-1")).unwrap(), "db-1");
+    all["pods"][1]["metadata"]["labels"][SERVING] = json!("false");
+    let site = site(Platform::OpenStack, &all);
+    let standings = ["db-1", "db-2"].map(|pod| site.place(&site.services[0], pod).standing);
+    assert_eq!(standings, [Standing::Draining, Standing::Backup]);
+}
+
+#[test]
+fn only_a_slice_of_a_client_service_says_that_a_pod_serves() {
+    let mut all = objects(&[("db", json!({})), ("db-internal", json!({})), ("web", json!({"tier": "web"}))]);
+    all["services"][1]["spec"]["clusterIP"] = json!("None");
+    let endpoint = |pod: &str, ready: Value| json!({"targetRef": {"name": pod}, "conditions": {"ready": ready}});
+    all["slices"] = json!([{"metadata": {"labels": {"kubernetes.io/service-name": "db"}},
+                            "endpoints": [endpoint("db-0", Value::Null), endpoint("db-1", json!(false))]}]);
+    let site = site(Platform::Plain, &all);
+    let [service] = &site.services[..] else { panic!("{:?}", site.services) };
+    let standings = ["db-0", "db-1", "db-2"].map(|pod| site.place(service, pod).standing);
+    assert_eq!(standings, [Standing::Serving, Standing::Down, Standing::Down]);
+}
+
+#[test]
+fn what_would_fight_a_drain_is_named() {
+    let said = |platform: Platform, all: &Value| -> String {
+        hazards::of(&site(platform, all)).found.into_iter().map(|hazard| hazard.saw).collect()
+    };
+    let mut all = objects(&[("db", json!({}))]);
+    assert!(said(Platform::Plain, &all).contains("does not select galera-serving=true"));
+    assert!(said(operator(json!({"spec": {"suspend": true}})), &all).contains("suspended"));
+    let fields = json!([{"manager": "kustomize-controller", "fieldsV1": {"f:spec": {"f:galera": {"f:primary": {"f:podIndex": {}}}}}}]);
+    assert!(said(operator(json!({"metadata": {"managedFields": fields}})), &all).starts_with("kustomize-controller"));
+    all["services"][0]["spec"]["selector"][SERVING] = json!("true");
+    all["set"]["status"] = json!({"updateRevision": "new"});
+    assert_eq!(said(Platform::Plain, &all), "");
+    all["pods"][2]["metadata"]["labels"]["controller-revision-hash"] = json!("old");
+    assert!(said(Platform::Plain, &all).ends_with("It will restart db-2."));
+    all["set"]["spec"] = json!({"updateStrategy": {"type": "OnDelete"}});
+    assert_eq!(said(Platform::Plain, &all), "");
+    assert!(said(Platform::Plain, &objects(&[("db", json!({POD_NAME: "db-0"}))])).contains("may undo a drain"));
+}
