@@ -86,9 +86,14 @@ async fn a_label_of_kubernetes() {
     let kubectl = program(
         dir.path(),
         "kubectl",
-        "cd \"$(dirname \"$0\")\"\ncase $1 in label) echo \"${5#*=}\" > \"$3\"; echo \"pod/$3 labeled\";; get) cat \"$3\";; esac",
+        "cd \"$(dirname \"$0\")\"\ncase $1 in label) echo \"${5#*=}\" > \"$3\"; echo \"pod/$3 labeled\";; get) echo $(cat \"$3\" ready);; esac",
     );
-    there_and_back(&example("kubernetes-label.sh", &[format!("KUBECTL={kubectl}")]), "kubernetes").await;
+    fs::write(dir.path().join("ready"), " True").unwrap();
+    let fleet = example("kubernetes-label.sh", &[format!("KUBECTL={kubectl}"), "LAG=0".to_owned()]);
+    there_and_back(&fleet, "kubernetes").await;
+    // The label alone brings no clients.
+    fs::write(dir.path().join("ready"), " False").unwrap();
+    assert!(!fleet.serves("n1").await.unwrap());
 }
 
 #[tokio::test]
