@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::active_run::ActiveRun;
-use super::node_state::provider;
+use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
 use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Session};
@@ -29,7 +29,7 @@ pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(),
     if saved.drains_by_desync() {
         let unset =
             |error: ClusterError| Error::new(Trouble::Unreachable, format!("node {}", saved.node), error.to_string());
-        set_desync(&run.connector, &saved.node, "ON").await.map_err(unset)?;
+        desync(&run.connector, &saved.node, true).await.map_err(unset)?;
         run.connector.waits_for(format!("{} is desynced, and its readiness probe has to fail", saved.node));
         run.fleet.wait_until_unready(&saved.node).await?;
     }
@@ -39,15 +39,14 @@ pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(),
 /// Ends a desync that was part of the drain. If that fails the node is not Synced, which the wait for it reports.
 pub(crate) async fn resync(connector: &Connector, saved: &FleetSaved) {
     if saved.drains_by_desync()
-        && let Err(error) = set_desync(connector, &saved.node, "OFF").await
+        && let Err(error) = desync(connector, &saved.node, false).await
     {
         tracing::warn!("wsrep_desync may still be ON on {}: {error}", saved.node);
     }
 }
 
-async fn set_desync(connector: &Connector, node: &str, word: &str) -> Result<(), ClusterError> {
-    let set = async |session: &mut Session| session.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await;
-    connector.observe(connector.node(node)?, set).await.map(drop)
+async fn desync(connector: &Connector, node: &str, on: bool) -> Result<(), ClusterError> {
+    connector.observe(connector.node(node)?, async |session| set_desync(session, on).await).await
 }
 
 /// Waits until no client is left on a drained node. `session` reads its process list; without one the proof rests on what the

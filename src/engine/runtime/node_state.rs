@@ -59,6 +59,20 @@ pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterE
     })
 }
 
+/// Sets `wsrep_desync`, and reads it back.
+pub(crate) async fn set_desync(session: &mut Session, on: bool) -> Result<(), ClusterError> {
+    let word = if on { "ON" } else { "OFF" };
+    session.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await?;
+    let now = provider(session).await?;
+    if now.desync != on || (on && now.desync_count == 0) {
+        return Err(ClusterError::Unsupported(format!(
+            "Node {} accepted wsrep_desync={word}, but shows another value.",
+            session.node()
+        )));
+    }
+    Ok(())
+}
+
 /// A statement of another session.
 pub(crate) struct Busy {
     pub(crate) text: String,

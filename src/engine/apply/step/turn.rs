@@ -13,7 +13,7 @@ use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, POLL, failed};
 use crate::engine::runtime::drain::{self, Ready};
-use crate::engine::runtime::node_state::provider;
+use crate::engine::runtime::node_state::set_desync;
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
@@ -192,7 +192,7 @@ impl Turns {
             }
             sleep(POLL).await;
         }
-        set_desync(cx, node, false).await?;
+        set_desync(cx.observer(node).await?, false).await?;
         let since = Instant::now();
         loop {
             let now = cx.nodes.provider(node).await?;
@@ -296,27 +296,13 @@ async fn set_read_only(cx: &mut Context<'_>, node: usize, on: bool) -> Result<()
 /// Sets `wsrep_desync=ON`.
 pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
-    let answer = set_desync(cx, node, true).await;
+    let answer = async { set_desync(cx.observer(node).await?, true).await }.await;
     cx.seconds.prove += started.elapsed().as_secs_f64();
     match answer {
         Ok(()) => Answer::Done,
         Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
         Err(error) => Answer::Failed(error.into()),
     }
-}
-
-async fn set_desync(cx: &mut Context<'_>, node: usize, on: bool) -> Result<(), ClusterError> {
-    let observer = cx.observer(node).await?;
-    let word = if on { "ON" } else { "OFF" };
-    observer.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await?;
-    let now = provider(observer).await?;
-    if now.desync != on || (on && now.desync_count == 0) {
-        return Err(ClusterError::Unsupported(format!(
-            "Node {} accepted wsrep_desync={word}, but shows another value.",
-            observer.node()
-        )));
-    }
-    Ok(())
 }
 
 /// Waits while a node that is back serves. In a window the rows are asked at the end of that time instead of after it:
