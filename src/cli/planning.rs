@@ -31,7 +31,7 @@ pub(super) struct RequestArgs {
     /// Record the files of the folder up to this one as applied, without running them.
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Run the way back that the file holds beside the way up.
+    /// Run the file's down migration instead of its up migration.
     #[arg(long)]
     down: bool,
     /// Whose migrations these are, such as flyway, liquibase, dbmate, goose or plain. [default: what each file shows]
@@ -140,7 +140,7 @@ impl RequestArgs {
         }
     }
 
-    /// Which way of the files is meant.
+    /// Whether the up or the down migration is meant.
     pub(super) fn way(&self) -> Direction {
         if self.down { Direction::Down } else { Direction::Up }
     }

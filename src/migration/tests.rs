@@ -116,7 +116,7 @@ fn what_is_not_clear_does_not_run() {
         ("m.sql", "ALTER TABLE {{.prefix}}t FORCE", "`--placeholder prefix=VALUE`"),
         ("V1__x.sql", "INSERT INTO t VALUES ('${a}')", "V1__x.sql:1:24: The placeholder `${a}`"),
         ("m.sql", "A;\n-- migrate:sideways\nB;", "m.sql:2:1: This migration mark"),
-        ("m.sql", "A;\n-- Undo the change to orders\nB;", "m.sql:2:1: This comment may begin the way back"),
+        ("m.sql", "A;\n-- Undo the change to orders\nB;", "m.sql:2:1: This comment may begin the down migration"),
         ("m.sql", "--changeset a:1\n--preconditions onFail:HALT\nB;", "Only Liquibase knows"),
         ("m.sql", "A;\nsource b.sql\n", "m.sql:2:1: `source`"),
         ("m.sql", "--changeset a:1 context:@test\nB;", "m.sql:1:1: Only Liquibase knows"),
@@ -139,8 +139,8 @@ fn what_is_not_clear_does_not_run() {
         ("m.sql", "--property name:r value:1 context:test\n--changeset a:1\nA '${r}';", "The placeholder `${r}`"),
         ("m.sql", "-- note\rA;\rB;\r", "m.sql:1:8: This comment is followed by a lone CR"),
         ("m.sql", "A;\n/* note\nB;", "m.sql:2:1: This comment does not end"),
-        ("m.sql", "-- migrate:up\nA; -- migrate:down\nB;", "m.sql:2:7: This mark begins the way back only"),
-        ("m.sql", "-- +goose Up\nA;\n/* +goose Down */\nB;", "m.sql:3:4: This mark begins the way back only"),
+        ("m.sql", "-- migrate:up\nA; -- migrate:down\nB;", "m.sql:2:7: This mark begins the down migration only"),
+        ("m.sql", "-- +goose Up\nA;\n/* +goose Down */\nB;", "m.sql:3:4: This mark begins the down migration only"),
         ("m.sql", "A 'b", "does not end"),
     ] {
         let error = statements(path, text, Direction::Up).expect_err(text);

@@ -225,7 +225,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
                 None => "it stands between BEGIN and COMMIT",
             };
             let text = format!(
-                "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot be run in parts: \
+                "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot run in chunks: \
                  {why}. Change that, or accept the wait: --accept {LARGE_WRITE_SET}."
             );
             Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
@@ -233,7 +233,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         Some(_) if divided && !analysis.backfill.few => decision(
             Method::Rows,
             "rows-in-parts",
-            "It changes rows on one node in service, in small transactions along the primary key, each exactly once.",
+            "It changes rows on one node in service, in chunks along the primary key, each exactly once.",
         ),
         _ => decision(
             Method::Rows,
@@ -371,7 +371,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     }
     if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
-                    fill it by INSERT .. SELECT, which runs in parts.";
+                    fill it by INSERT .. SELECT, which runs in chunks.";
         return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
     }
     let stays_here = analysis.methods.stays_here.clone().map(|mut why| {

@@ -330,7 +330,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
             Some(sql) => format!("{sql}  ({})", back.text),
             None => back.text.clone(),
         };
-        item(page, style, "way back", "", &text);
+        item(page, style, "rollback", "", &text);
     }
     if statement.execute != statement.source.sql && statement.method != Method::Refuse {
         item(page, style, "sends", "", statement.execute.trim());
@@ -418,10 +418,12 @@ fn end(page: &mut String, plan: &Plan, detail: Detail) {
     }
     match plan.left_out {
         0 => {}
-        1 => page.push_str("1 statement of the file belongs to the other way (up or down) and is left out.\n"),
+        1 => page.push_str("1 statement of the file belongs to the other direction (up or down) and is left out.\n"),
         more => {
-            let _ =
-                writeln!(page, "{more} statements of the file belong to the other way (up or down) and are left out.");
+            let _ = writeln!(
+                page,
+                "{more} statements of the file belong to the other direction (up or down) and are left out."
+            );
         }
     }
     if detail == Detail::Brief {

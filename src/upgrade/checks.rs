@@ -112,7 +112,7 @@ fn target(subject: &Subject) -> Check {
                 format!("{to} is older than {from}. Use --rollback if that is meant.")
             }
             (Jump::BackOverSeries, Direction::Back) => {
-                format!("A server of {to} cannot read the files of {from}: there is no way back over a series.")
+                format!("A server of {to} cannot read the files of {from}: there is no rollback to an earlier series.")
             }
             (_, Direction::Back) => format!("{to} is not older than {from}: that is no rollback."),
         };
@@ -162,7 +162,7 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
                 return Check::fail(
                     code,
                     format!(
-                        "No way back for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Keep the provider's package at its present version and roll back the server alone.",
+                        "No rollback for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Keep the provider's package at its present version and roll back the server alone.",
                         protocol.unwrap_or(later)
                     ),
                 );

@@ -29,7 +29,7 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
         };
         let _ = writeln!(text, "  {mark} {}: {}", check.code, check.text);
     }
-    let _ = writeln!(text, "\nWay back: {}", plan.way_back);
+    let _ = writeln!(text, "\nRollback: {}", plan.way_back);
     let acceptable = plan.obstacles().filter(|check| check.acceptable);
     let options: Vec<String> = acceptable.map(|check| format!("--accept {}", check.code)).collect();
     if !options.is_empty() {

@@ -211,7 +211,7 @@ async fn lead_back() -> Result<(), Error> {
             let statement = parse(sql, profile.settings.dialect);
             let applied = catalog.apply(&statement, sql, Some(DATABASE));
             let Some(back) = rollback(&statement, sql, &applied, Some(DATABASE)).and_then(|way| way.sql) else {
-                wrong.push(format!("{sql}: no way back"));
+                wrong.push(format!("{sql}: no rollback"));
                 continue;
             };
             node.execute_in(DATABASE, sql).await?;

@@ -291,7 +291,7 @@ fn ways_back_lead_back() {
         let applied = catalog.apply(&statement, &sql, None);
         let back = rollback(&statement, &sql, &applied, None)
             .and_then(|way| way.sql)
-            .unwrap_or_else(|| panic!("{sql}: no way back"));
+            .unwrap_or_else(|| panic!("{sql}: no rollback"));
         let reverse = parse(&back, profile.settings.dialect);
         let returned = catalog.apply(&reverse, &back, None);
         assert_eq!(returned.problems, [], "{sql}\n{back}");

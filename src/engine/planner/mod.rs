@@ -268,8 +268,10 @@ pub(crate) fn may_be_empty(texts: &[Text], way: Direction, files: &[FileSummary]
     Err(match (files.iter().any(|file| file.other_way > 0), way) {
         (false, Direction::Up) if !texts.iter().any(is_blank) => return Ok(()),
         (false, _) => Failure::usage(format!("There is no statement in {names}. Nothing was changed.")),
-        (_, Direction::Down) => Failure::usage(format!("{names} has no way back. Nothing was changed.")),
-        _ => Failure::usage(format!("{names} has only the way back. Nothing was changed.")).hint("`--down` runs it."),
+        (_, Direction::Down) => Failure::usage(format!("{names} has no down migration. Nothing was changed.")),
+        _ => {
+            Failure::usage(format!("{names} has only a down migration. Nothing was changed.")).hint("`--down` runs it.")
+        }
     })
 }
 

@@ -61,9 +61,9 @@ pub(crate) struct Rollback {
     pub(crate) missing: Vec<Obstacle>,
 }
 
-const MAY_BE_DOWN: &str = "This comment may begin the way back, and statements stand after it. If they undo the change, write \
+const MAY_BE_DOWN: &str = "This comment may begin the down migration, and statements stand after it. If they undo the change, write \
                            `-- migrate:down` in its place. If they belong to the change, add `--framework plain`.";
-const MISSPELT: &str = "This comment may be meant to begin the way back, but it is not the mark of the file's framework. Write \
+const MISSPELT: &str = "This comment may be meant to begin the down migration, but it is not the mark of the file's framework. Write \
                         that mark, or another comment.";
 const TWO_FRAMEWORKS: &str = "This mark is not of the framework that the file's name or first mark shows, and the two disagree on \
                               what runs. Name the framework: `--framework NAME`.";

@@ -132,7 +132,7 @@ pub(crate) fn layout(
 }
 
 const MISPLACED: &str =
-    "This mark begins the way back only on a line of its own, after `-- `. Here all that follows would run.";
+    "This mark begins the down migration only on a line of its own, after `-- `. Here all that follows would run.";
 
 /// Where the words of the down mark stand in a text that has no such mark: after a statement, or in another kind of comment.
 fn misplaced_down(framework: Framework, text: &str) -> Option<std::ops::Range<usize>> {

@@ -86,7 +86,7 @@ pub(crate) fn divided(
         |column: &Column| column.auto_increment && !matches!(column.data_type.base, BaseType::Int | BaseType::BigInt);
     let filled = change.changed.iter().filter(|_| matches!(change.verb, Verb::Insert | Verb::Replace)).find_map(known);
     if let Some((name, _)) = filled.filter(|(_, table)| table.columns.iter().any(is_scarce)) {
-        return Err(format!("parts would use up the AUTO_INCREMENT values of `{}`", name.table));
+        return Err(format!("chunks would use up the AUTO_INCREMENT values of `{}`", name.table));
     }
     parts(change, text, dialect, name, &by)
 }

@@ -130,7 +130,7 @@ impl WantedWatch {
             Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(
                 COPIED_MEANWHILE,
                 format!(
-                    "Statement {from} fills many rows from {what}, which this statement takes away. What clients write \
+                    "Statement {from} backfills many rows from {what}, which this statement takes away. What clients write \
                      there meanwhile would be lost. {why} Run this statement as a migration of its own when no client \
                      uses the old place any more, or accept the loss: --accept {COPIED_MEANWHILE}."
                 ),

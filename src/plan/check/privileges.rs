@@ -134,7 +134,7 @@ impl<'a> MissingGrants<'a> {
         if let Some(new) = &statement.shadow_column {
             let table = Level::Table(new.table.clone());
             for privilege in ["SELECT", "TRIGGER", "UPDATE"] {
-                self.require(node, facts, privilege, &table, " The new column is filled beside the old one.");
+                self.require(node, facts, privilege, &table, " The change uses a shadow column.");
             }
         }
         if let Some(copy) = statement.copy.as_ref().filter(|_| statement.method == Method::PtOsc) {

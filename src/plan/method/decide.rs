@@ -275,7 +275,7 @@ fn copy_verdict(copy: &TableCopy) -> Suitability {
 }
 
 fn filled_beside() -> Reason {
-    let text = "A hidden column of the new type is filled in small parts while triggers keep it up to date. Then it takes the old column's name. \
+    let text = "A shadow column of the new type is backfilled while triggers keep it up to date. Then it takes the old column's name. \
                 Only definitions change at once, everywhere.";
     Reason::new("filled-beside", text)
 }

@@ -40,7 +40,7 @@ impl ShadowColumn {
         // Whatever it computes, the backfill writes hidden columns from the same row.
         let shape = change(&format!("UPDATE {} SET {SHADOW_COLUMN_PREFIX}1 = NULL", table.quoted()), dialect);
         let parts = parts(&shape.ok_or_else(unread)?, &fill, dialect, table.clone(), before)
-            .map_err(|why| format!("the backfill cannot run in parts: {why}"))?;
+            .map_err(|why| format!("the backfill cannot run in chunks: {why}"))?;
         let in_step = |it: &Shadowed| -> Result<Guard, &str> {
             let (column, part) = (it.hidden.clone(), it.assigned.clone());
             if !it.zoned {

@@ -309,7 +309,7 @@ impl<'a> Facts<'a> {
         }
         self.measured(statement, html);
         if let Some(way) = &statement.rollback {
-            html.push_str("<p class=\"sub\">The way back</p>\n");
+            html.push_str("<p class=\"sub\">Rollback</p>\n");
             if let Some(sql) = way.sql.as_deref().filter(|sql| !sql.is_empty()) {
                 let _ = writeln!(html, "<pre>{}</pre>", shown(sql));
             }
@@ -371,7 +371,7 @@ impl<'a> Facts<'a> {
         bars(Some(plan.away_seconds).filter(|away| *away > 0.0), away.collect(), html);
         let _ = write!(
             html,
-            "<p class=\"sub\">The way back</p>\n<p class=\"lead\">{}</p>\n</section>\n",
+            "<p class=\"sub\">Rollback</p>\n<p class=\"lead\">{}</p>\n</section>\n",
             prose(&plan.way_back)
         );
     }

@@ -218,7 +218,7 @@ fn way_back(nodes: &[NodeObservation], target: &Target, direction: Direction) ->
         return "Put the configuration back, and restart again.".to_owned();
     }
     if direction == Direction::Back {
-        return "This is the way back. The upgrade can be repeated afterwards.".to_owned();
+        return "This is the rollback. The upgrade can be repeated afterwards.".to_owned();
     }
     let series = seen_nodes(nodes).all(|(_, facts)| facts.version.series() == target.version.series());
     if !series {
@@ -230,7 +230,7 @@ fn way_back(nodes: &[NodeObservation], target: &Target, direction: Direction) ->
     let now = protocol.map_or("a later group protocol".to_owned(), |now| format!("a group protocol above {now}"));
     format!(
         "`schema upgrade run --rollback`, as long as the provider's package stays as it is. If the upgrade also brings \
-         a provider with {now}, the way back closes when the last node is upgraded."
+         a provider with {now}, no rollback is possible once the last node is upgraded."
     )
 }
 

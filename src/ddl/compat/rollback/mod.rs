@@ -138,10 +138,10 @@ fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<
 
 fn altered(applied: &Applied, operations: &[&Operation]) -> Rollback {
     let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
-        return none("The table's definition before the statement is not known, so the way back is unknown.");
+        return none("The table's definition before the statement is not known, so the rollback is unknown.");
     };
     if before.incomplete || after.incomplete || operations.contains(&&Operation::Opaque) {
-        return none("A part of the table's definition was not understood, so the way back is unknown.");
+        return none("A part of the table's definition was not understood, so the rollback is unknown.");
     }
     if let Some(text) = operations.iter().find_map(|operation| only_by_hand(operation)) {
         return none(text);

@@ -58,7 +58,7 @@ impl<'a> ShadowColumnDriver<'a> {
         if stages(&mut cx.nodes, change).await?.iter().all(|stage| *stage == Stage::Alone) {
             if let Some(trigger) = own_trigger(&mut cx.nodes, change).await? {
                 let text =
-                    format!("The trigger `{trigger}` of {} would run for each row that is filled.", change.table);
+                    format!("The trigger `{trigger}` of {} would run for each row of the backfill.", change.table);
                 return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
             if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {

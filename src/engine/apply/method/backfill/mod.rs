@@ -178,7 +178,7 @@ async fn needs_parts(
     let Some(why) = chunks::objection(cx, &mut open.session, statement).await? else { return Ok(true) };
     if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
         return Err(ClusterError::Unsupported(format!(
-            "Statement {} was not sent. It cannot run in parts, because {why}, and as one transaction it would hold the \
+            "Statement {} was not sent. It cannot run in chunks, because {why}, and as one transaction it would hold the \
              whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
             statement.index,
             crate::plan::LARGE_WRITE_SET
@@ -260,7 +260,7 @@ async fn as_written(
     for (at, statement) in statements.iter().enumerate() {
         if mark.is_some() {
             return Err(ClusterError::Unsupported(format!(
-                "Statement {} commits its rows bit by bit, and has stopped half-way. To begin it again could change rows \
+                "Statement {} commits its rows in batches, and has stopped half-way. To begin it again could change rows \
                  twice. Check its rows, end the run with `schema abort`, and apply what is missing.",
                 statement.index
             )));
