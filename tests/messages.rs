@@ -46,7 +46,7 @@ fn the_examples_send_what_a_person_needs() {
     assert!(told["text"].as_str().unwrap().contains("schema resume"), "{text}");
 
     let (options, text) = sent(mail, "mail", &message).unwrap();
-    assert!(options.contains("alter_table app.orders") && text.contains("Next: schema resume"), "{options}{text}");
+    assert!(options.contains("ALTER TABLE app.orders") && text.contains("Next: schema resume"), "{options}{text}");
     let calm = message.replace("\"needs_person\":true", "\"needs_person\":false");
     assert_eq!(sent(mail, "mail", &calm), None);
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::error::ErrorKind;
 
 use super::help;
+use crate::failure::ExitCode;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -161,5 +162,60 @@ fn every_condition_and_check_is_listed() {
         for code in literals_after(marker, folder) {
             assert!(text.contains(&format!("`{code}`")), "{page} lacks `{code}`");
         }
+    }
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).unwrap()
+}
+
+#[test]
+fn every_code_that_can_be_accepted_is_listed() {
+    let source: String = files_below(&root().join("src"), "rs").iter().flat_map(fs::read_to_string).collect();
+    let is_constant = |name: &&str| name.len() > 3 && name.chars().all(|char| char.is_ascii_uppercase() || char == '_');
+    let asked = ["accepts(", "--accept {"].into_iter().flat_map(|marker| source.split(marker).skip(1));
+    let constants: Vec<&str> = asked.filter_map(|rest| rest.split([')', '}']).next()).filter(is_constant).collect();
+    assert!(constants.len() > 20, "{constants:?}");
+    let page = read("docs/accept.md");
+    for constant in constants {
+        let (_, rest) = source.split_once(&format!("const {constant}: &str = \"")).expect(constant);
+        let code = rest.split('"').next().unwrap();
+        assert!(page.contains(&format!("`{code}`")), "docs/accept.md lacks `{code}`");
+    }
+}
+
+#[test]
+fn every_exit_code_is_listed() {
+    let page = read("docs/exit-codes.md");
+    let listed: Vec<u8> = page.lines().filter_map(|row| row.split('|').nth(1)?.trim().parse().ok()).collect();
+    assert_eq!(listed, Vec::from_iter(ExitCode::Done.number()..=ExitCode::Unknown.number()));
+}
+
+#[test]
+fn every_event_and_metric_is_listed() {
+    let page = read("docs/report.md") + &read("docs/verify.md");
+    let kinds = page.replace('_', "");
+    for (file, head) in [("src/event/mod.rs", "pub enum Event {"), ("src/event/upgrade.rs", "pub enum UpgradeEvent {")]
+    {
+        let source = read(file);
+        let variants = source.split_once(head).unwrap().1.lines().take_while(|line| *line != "}");
+        let names = variants.filter_map(|line| line.strip_prefix("    ")?.split([' ', ',', '(']).next());
+        // `Upgrade` only wraps the second list.
+        for name in names.filter(|name| name.starts_with(char::is_uppercase) && *name != "Upgrade") {
+            assert!(kinds.contains(&format!("`{}`", name.to_lowercase())), "docs/report.md lacks the event {name}");
+        }
+    }
+    for metric in ["page.gauge(", "page.family("].into_iter().flat_map(|marker| literals_after(marker, "src/report")) {
+        assert!(page.contains(&format!("`galera_schema_{metric}")), "docs/report.md lacks galera_schema_{metric}");
+    }
+}
+
+#[test]
+fn pages_for_users_name_no_source_file() {
+    let for_contributors =
+        |page: &PathBuf| page.starts_with(root().join("docs/dev")) || page.ends_with("docs/architecture.md");
+    for page in pages().iter().filter(|page| !for_contributors(page)) {
+        let text = fs::read_to_string(page).unwrap();
+        assert!(!text.contains(".rs`") && !text.contains(".rs)"), "{}", page.display());
     }
 }

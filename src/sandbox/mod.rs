@@ -1,7 +1,7 @@
 //! A throwaway Galera cluster behind HAProxy on this machine: real servers, real state transfer, real health checks.
 //!
-//! `schema sandbox`, `schema demo` and the live tests use this one room. `docs/dev/testing.md` describes how a sandbox is
-//! laid out on disk, how it starts, and what its servers leave out that a production server must not.
+//! `schema sandbox`, `schema demo` and the live tests use this one room. `docs/sandbox.md` describes how a sandbox is
+//! laid out on disk, and what its servers leave out that a production server must not.
 //!
 //! A [`Sandbox`] is a folder. Everything about it is written there, so that any process can open it again
 //! ([`Sandbox::open`]); nothing depends on the process that started it. A [`Scoped`] sandbox goes down with its

@@ -1,113 +1,207 @@
-//! The commands of the README and of the guides do what is written beside them.
+//! The commands of the README and of the guides run, as they are printed, against a sandbox.
 
-use std::path::Path;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use galera_schema::sandbox::{Error, Sandbox};
+use jiff::{SignedDuration, Timestamp};
 use libtest_mimic::Trial;
+use tempfile::TempDir;
 
+use crate::migrate::ALEMBIC;
 use crate::running::cluster;
-use crate::support::trial;
+use crate::support::{BINARY, Ran, database, trial};
+use crate::upgrade::{Site, new, with_two};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![trial("guide::every_command_runs", every_command_runs)]
+    vec![
+        trial("guide::every_command_runs", every_command_runs),
+        trial("guide::the_readme_tries_a_sandbox", the_readme_tries_a_sandbox),
+        trial("guide::a_cluster_is_set_up", a_cluster_is_set_up),
+        trial("guide::a_cluster_is_upgraded", || with_two(a_cluster_is_upgraded)),
+    ]
 }
 
-const PAGES: [&str; 6] = [
-    "README.md",
-    "docs/guide/change.md",
-    "docs/guide/environments.md",
-    "docs/guide/frameworks.md",
-    "docs/guide/review.md",
-    "docs/guide/stopped.md",
-];
+const README: &str = "README.md";
+const SETUP: &str = "docs/guide/setup.md";
+const UPGRADE: &str = "docs/guide/upgrade.md";
 
-/// What has a test of its own, or makes a cluster of its own.
-const ELSEWHERE: [&str; 5] = ["schema init", "schema migrate", "schema lock", "schema sandbox", "schema demo"];
+fn project(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
 
 /// The command lines of a page's blocks, without what is explained beside them.
-fn commands(page: &str) -> Vec<&str> {
+fn commands(page: &Path) -> Vec<String> {
     let mut in_block = false;
     let mut found = Vec::new();
-    for line in page.lines() {
+    for line in std::fs::read_to_string(page).unwrap().lines() {
         if line.starts_with("```") {
             in_block = !in_block;
         } else if in_block || line.starts_with("    ") {
             let bare = line.trim_start().trim_start_matches("$ ");
-            found.extend(Some(bare.split("   ").next().unwrap_or(bare)).filter(|bare| bare.starts_with("schema ")));
+            let bare = bare.split("   ").next().unwrap_or(bare);
+            if bare.starts_with("schema ") || bare.starts_with("export ") {
+                found.push(bare.to_owned());
+            }
         }
     }
     found
 }
 
-/// What the guides speak of: tables, migrations, and a repository that has them.
-async fn stage(sandbox: &Sandbox, folder: &Path) -> Result<(), Error> {
-    let node = &sandbox.nodes()[0];
-    for database in ["app", "shop"] {
-        node.execute(&format!("create or replace database {database}")).await?;
-        let table = "(id int primary key, customer int not null, state varchar(20) not null)";
-        node.execute(&format!("create table {database}.orders {table}")).await?;
+/// The README's commands for a cluster of one's own, and those from `sandbox up` on.
+fn readme() -> (Vec<String>, Vec<String>) {
+    let mut own = commands(&project(README));
+    let trial = own.split_off(own.iter().position(|line| line == "schema sandbox up").unwrap());
+    (own, trial)
+}
+
+/// A reader's working folder, with `schema` and Alembic in the PATH.
+struct Reader {
+    folder: TempDir,
+    /// What a reader replaces in a command: the page's example, and this site's value.
+    own_values: Vec<(&'static str, String)>,
+}
+
+impl Reader {
+    fn new(own_values: Vec<(&'static str, String)>) -> Self {
+        let reader = Self { folder: tempfile::tempdir().unwrap(), own_values };
+        reader.write("bin/alembic", "#!/bin/sh\nexec /usr/bin/python3 -m alembic \"$@\"\n");
+        let bin = reader.folder.path().join("bin");
+        std::fs::set_permissions(bin.join("alembic"), PermissionsExt::from_mode(0o755)).unwrap();
+        symlink(BINARY, bin.join("schema")).unwrap();
+        reader
     }
-    for (file, text) in [
-        (
-            "migration.sql",
-            "ALTER TABLE app.orders ADD COLUMN shipped DATETIME NULL;\nCREATE INDEX state_customer ON app.orders (state, customer);\n",
-        ),
-        ("bad.sql", "CREATE TABLE app.log (at DATETIME, text VARCHAR(200));\n"),
-        ("dump.sql", "CREATE TABLE orders (id int primary key, customer int not null, state varchar(20) not null);\n"),
-        ("db/migrations/V42__orders.sql", "ALTER TABLE orders ADD COLUMN note TEXT;\n"),
-        (
-            "db/migrations/20260101_orders.sql",
-            "-- migrate:up\nCREATE INDEX c ON orders (customer);\n-- migrate:down\nALTER TABLE orders ADD COLUMN old INT;\n",
-        ),
-    ] {
-        let path = folder.join(file);
+
+    fn write(&self, file: &str, text: &str) {
+        let path = self.folder.path().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
+
+    /// A shell without a terminal, so `schema` asks nothing.
+    fn shell(&self, line: &str) -> Command {
+        let line = self.own_values.iter().fold(line.to_owned(), |line, (example, own)| line.replace(example, own));
+        let path = format!("{}/bin:{}", self.folder.path().display(), std::env::var("PATH").unwrap());
+        let mut command = Command::new("/usr/bin/setsid");
+        command.args(["sh", "-ec", &line]).current_dir(self.folder.path());
+        command.env("PATH", path).env_remove("SCHEMA_CONFIG");
+        command
+    }
+
+    fn on(&self, sandbox: &Sandbox, line: &str) -> Command {
+        let mut command = self.shell(line);
+        command.env("SCHEMA_CONFIG", sandbox.schema_toml());
+        command
+    }
+}
+
+/// Runs a command, which must succeed. `lint` may find something.
+fn run(mut command: Command, line: &str) -> Ran {
+    let ran = Ran::from(command.output().unwrap());
+    let finds = line.starts_with("schema lint") && ran.code == 1;
+    assert!(ran.code == 0 || finds, "{line}: exit {}\n{}\n{}", ran.code, ran.stdout, ran.stderr);
+    ran
+}
+
+/// What the guides speak of: migrations, and a repository that has them.
+fn write_files(reader: &Reader) {
+    let change = std::fs::read_to_string(project("docs/guide/change.md")).unwrap();
+    reader.write("migration.sql", change.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
+    reader.write("bad.sql", "CREATE TABLE app.log (at DATETIME, text VARCHAR(200));\n");
+    reader.write("dump.sql", &format!("CREATE TABLE orders {COLUMNS};\n"));
+    reader.write("db/migrations/V42__orders.sql", "ALTER TABLE orders ADD COLUMN note TEXT;\n");
+    reader.write(
+        "db/migrations/20260101_orders.sql",
+        "-- migrate:up\nCREATE INDEX c ON orders (customer);\n-- migrate:down\nALTER TABLE orders ADD COLUMN old INT;\n",
+    );
+    let git = "git init -q . && git add db && git -c user.name=a -c user.email=a@b commit -qm x && git update-ref \
+               refs/remotes/origin/main HEAD";
+    run(reader.shell(git), git);
+}
+
+const COLUMNS: &str = "(id int primary key, customer int not null, state varchar(20) not null)";
+
+async fn make_tables(sandbox: &Sandbox) -> Result<(), Error> {
+    for name in ["app", "shop"] {
+        database(sandbox, name).await;
+        sandbox.nodes()[0].execute(&format!("create table {name}.orders {COLUMNS}")).await?;
+    }
+    database(sandbox, "history").await;
     Ok(())
+}
+
+/// A window that is open for the next hours.
+fn open_window() -> String {
+    let [from, to] = [-1, 5].map(|hours| (Timestamp::now() + SignedDuration::from_hours(hours)).strftime("%H:%M"));
+    format!("daily {from}-{to} UTC")
 }
 
 async fn every_command_runs() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let folder = tempfile::tempdir().unwrap();
-    let bin = folder.path().join("bin");
-    std::fs::create_dir(&bin).unwrap();
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_schema"), bin.join("schema")).unwrap();
-    let shell = |line: &str| {
-        let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
-        let config = sandbox.schema_toml();
-        let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(folder.path()).env("PATH", path).env("SCHEMA_CONFIG", config);
-        command.output().unwrap()
-    };
-    stage(&sandbox, folder.path()).await?;
-    let git = "git init -q . && git add db && git -c user.name=a -c user.email=a@b commit -qm x && git update-ref \
-               refs/remotes/origin/main HEAD";
-    assert!(shell(git).status.success());
-    let mut ran = 0;
-    for page in PAGES {
-        let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).unwrap();
-        for line in commands(&text).into_iter().filter(|line| !ELSEWHERE.iter().any(|other| line.starts_with(other))) {
-            if line.contains("CREATE DATABASE app") {
-                sandbox.nodes()[0].execute("drop database app").await?;
-            } else if !line.contains("app.t ") {
-                stage(&sandbox, folder.path()).await?;
-            }
-            // Nobody is there to ask.
-            let asks =
-                !line.contains("--yes") && ["schema apply", "schema resume"].iter().any(|one| line.starts_with(one));
-            let output = shell(&if asks { format!("{line} --yes") } else { line.to_owned() });
-            let expected: &[i32] = match line {
-                _ if line.starts_with("schema lint") => &[0, 1],
-                _ => &[0],
-            };
-            let code = output.status.code().unwrap();
-            assert!(expected.contains(&code), "{page}: {line}\n{code}\n{}", String::from_utf8_lossy(&output.stderr));
-            ran += 1;
+    // Alembic's history drops a column, to which a reader would agree on the terminal.
+    let agreed = ("schema migrate --", "schema migrate --yes --".to_owned());
+    let reader = Reader::new(vec![("Mon-Fri 01:00-05:00 Europe/Berlin", open_window()), agreed]);
+    write_files(&reader);
+    let alembic = ALEMBIC.command(&sandbox, "history", true);
+    let guides = std::fs::read_dir(project("docs/guide")).unwrap().map(|entry| entry.unwrap().path());
+    let guides = guides.filter(|page| ![SETUP, UPGRADE].iter().any(|own| page.ends_with(own)));
+    let lines: Vec<String> = readme().0.into_iter().chain(guides.flat_map(|page| commands(&page))).collect();
+    assert!(lines.len() > 20, "only {} commands were found", lines.len());
+    let mut detached = false;
+    for line in &lines {
+        // A detached run still works on its tables while the next command follows it.
+        if !std::mem::replace(&mut detached, line.contains("--detach")) {
+            make_tables(&sandbox).await?;
         }
+        let mut command = reader.on(&sandbox, line);
+        if line.contains("alembic") {
+            command.envs(alembic.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            command.current_dir(alembic.get_current_dir().unwrap());
+        }
+        run(command, line);
     }
-    assert!(ran > 12, "only {ran} commands were found");
+    Ok(())
+}
+
+async fn the_readme_tries_a_sandbox() -> Result<(), Error> {
+    let (reader, script) = (Reader::new(Vec::new()), readme().1.join("\n"));
+    let name = format!("readme-{}", std::process::id());
+    let shell = |line: &str| {
+        let mut command = reader.shell(line);
+        command.env("SCHEMA_SANDBOX", &name);
+        command
+    };
+    let ran = Ran::from(shell(&script).output().unwrap());
+    // In case the script has not come that far.
+    shell("schema sandbox down").output().unwrap();
+    let ran = ran.expect_code(0);
+    assert_eq!(format!("{}{}", ran.stdout, ran.stderr).matches("Done: ").count(), 2, "{}", ran.stderr);
+    Ok(())
+}
+
+async fn a_cluster_is_set_up() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let login = format!("--user schema --password-file {}", sandbox.dir().join("password").display());
+    let reader = Reader::new(vec![("10.0.0.1", sandbox.nodes()[0].address()), ("--user root --ask-pass", login)]);
+    let drop = "drop user if exists schema_look@'%', schema_change@'%'";
+    sandbox.nodes()[0].execute(drop).await?;
+    for line in commands(&project(SETUP)) {
+        run(reader.shell(&line), &line);
+    }
+    for file in ["schema.toml", "schema-look.cnf", "schema-change.cnf"] {
+        assert!(reader.folder.path().join(file).exists(), "{file} was not written");
+    }
+    sandbox.nodes()[0].execute(drop).await
+}
+
+async fn a_cluster_is_upgraded() -> Result<(), Error> {
+    let site = Site::up("upgrade-guide", "").await;
+    let reader = Reader::new(vec![("10.11.19", new().to_owned()), ("--watch 10m", "--watch 1s".to_owned())]);
+    for line in commands(&project(UPGRADE)) {
+        run(reader.on(&site.sandbox, &line), &line);
+    }
+    site.assert_all_on(new()).await;
     Ok(())
 }
