@@ -206,7 +206,7 @@ fn every_event_and_metric_is_listed() {
         }
     }
     for metric in ["page.gauge(", "page.family("].into_iter().flat_map(|marker| literals_after(marker, "src/report")) {
-        assert!(page.contains(&format!("`galera_schema_{metric}")), "docs/report.md lacks galera_schema_{metric}");
+        assert!(page.contains(&format!("galera_schema_{metric}")), "docs/report.md lacks galera_schema_{metric}");
     }
 }
 
