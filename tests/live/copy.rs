@@ -15,6 +15,7 @@ use crate::support::{database, processes, program, schema, schema_with, trial, u
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("copy::a_loaded_table_is_copied_and_swapped", a_loaded_table_is_copied_and_swapped),
+        trial("copy::it_begins_again_where_a_node_lacks_a_trigger", it_begins_again_where_a_node_lacks_a_trigger),
         trial("copy::what_a_copy_would_harm_is_refused", what_a_copy_would_harm_is_refused),
         trial("copy::every_listed_key_divides_a_table", every_listed_key_divides_a_table),
         trial("copy::killed_interrupted_and_cleared_away", killed_interrupted_and_cleared_away),
@@ -91,6 +92,24 @@ async fn a_loaded_table_is_copied_and_swapped() -> Result<(), Error> {
     );
     assert_eq!(sandbox.nodes()[0].value(&journalled).await?.as_deref(), Some("0"));
     assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+/// An applier ignores an error of CREATE TRIGGER. Here the name of the trigger is taken on one node.
+async fn it_begins_again_where_a_node_lacks_a_trigger() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    database(&sandbox, "cp_lack").await;
+    let node = &sandbox.nodes()[1];
+    node.execute_in("cp_lack", "create table t (id int primary key, a int); insert into t values (1, 0)").await?;
+    let name_file = node.data_dir().join("cp_lack/pt_osc_cp_lack_t_upd.TRN");
+    std::fs::write(name_file, "TYPE=TRIGGERNAME\ntrigger_table=other\n").unwrap();
+    let apply = ["apply", "--method", "pt-osc", "-e", "alter table cp_lack.t add column n int"];
+    let said = schema(&sandbox, &apply).expect_code(0).stderr;
+    // Dropping the triggers of the first start has freed the name.
+    assert_eq!(said.matches("The copy begins once more").count(), 1, "{said}");
+    assert!(assert_equal(&sandbox, "cp_lack.t").await.contains("n int"));
+    assert_same_rows(&sandbox, "cp_lack.t").await;
+    assert_eq!(left(&sandbox, "cp_lack").await, None);
     Ok(())
 }
 

@@ -35,6 +35,9 @@ const BUSY_THREADS: u64 = 25;
 const LIMITED_CHUNK: u64 = 1_000;
 /// Under load, CREATE TRIGGER can fail with a syntax error in the sound trigger that was made just before (seen on 10.11.19).
 const TRIGGER_MISREAD: &str = "has an error in its body";
+const TRIGGER_MISSING: &str = "has not made all triggers";
+/// How often the tool is started where its triggers fail. It has copied no row by then.
+const STARTS: usize = 5;
 /// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
@@ -72,10 +75,13 @@ impl<'a> PtOsc<'a> {
         let node = cx.nodes.len() - 1;
         let started = Instant::now();
         let mut copied = run_tool(cx, node, statement, copy, names, &source).await;
-        if copied.as_ref().is_err_and(|fault| fault.text.contains(TRIGGER_MISREAD))
-            && matches!(self.tidy(cx).await, Answer::Done)
-        {
-            cx.hint(format!("The server has misread a trigger of {COPY_TOOL}. The copy begins once more."));
+        let is_about_triggers =
+            |fault: &Fault| [TRIGGER_MISREAD, TRIGGER_MISSING].iter().any(|words| fault.text.contains(words));
+        for _ in 1..STARTS {
+            if !(copied.as_ref().is_err_and(is_about_triggers) && matches!(self.tidy(cx).await, Answer::Done)) {
+                break;
+            }
+            cx.hint(format!("A node could not make a trigger of {COPY_TOOL}. The copy begins once more."));
             copied = run_tool(cx, node, statement, copy, names, &source).await;
         }
         let seconds = started.elapsed().as_secs_f64();
@@ -235,6 +241,10 @@ async fn run_tool(
                     cx.report(Event::DdlProgress { node: name.clone(), statement, state, stage: [1, 1], percent, seconds });
                 }
                 Some(Output::Pauses(text)) => cx.run.reporter.waiting(&text),
+                Some(Output::BeforeRows(process)) => {
+                    triggers_everywhere(&mut cx.nodes, names).await?;
+                    tool.go_on(process);
+                }
                 Some(Output::Checkpoint(process)) => {
                     checkpoint::between_chunks(cx, None).await;
                     tool.go_on(process);
@@ -253,6 +263,20 @@ async fn run_tool(
         }
     }
     tool.end().await.map_err(|error| failed(error.to_string()))
+}
+
+/// Sees that every node has the tool's three triggers. A node whose applier misreads one logs the error and goes on without it
+/// (seen on 10.11.19): writes on that node would never reach the copy.
+async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fault> {
+    for node in 0..nodes.len() {
+        let observer = nodes.observer(node).await?;
+        observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+        if traces(observer, names).await?.triggers.len() != 3 {
+            let name = nodes.name(node);
+            return Err(failed(format!("Node {name} {TRIGGER_MISSING} of {COPY_TOOL}. Its error log says why.")));
+        }
+    }
+    Ok(())
 }
 
 /// How many threads may run on the node before the tool waits, and whether our session with it is encrypted.

@@ -23,7 +23,8 @@ sub init {
     %{ $args{renamed_cols} } = map { $_ => $_ } @copied;
     $self->{table} = $args{orig_tbl};
     keep_chunks_of(100);
-    stop_at_checkpoints(grep { defined } @$self{qw(cxn aux_cxn)});
+    $self->{parent} = getppid();
+    $self->stop_at_checkpoints();
     return;
 }
 
@@ -39,24 +40,39 @@ sub keep_chunks_of {
     return;
 }
 
-# Five times a second the tool stops between two chunks, says so, and waits for SIGUSR1. So the run can pause and throttle it.
+# Says where the tool stands, and waits for SIGUSR1.
+sub stop {
+    my ($self, $where) = @_;
+    my @sessions = grep { defined } @$self{qw(cxn aux_cxn)};
+    my $may_go   = 0;
+    local $SIG{USR1} = sub { $may_go = 1 };
+    local $| = 1;
+    print "$where: $$\n";
+    for (my $round = 1; !$may_go; $round++) {
+        Time::HiRes::sleep(0.02);
+        POSIX::_exit(1) if getppid() != $self->{parent};
+        # A session that idles for hours would be ended.
+        $_->dbh->ping for $round % 1500 ? () : @sessions;
+    }
+    return;
+}
+
+# The run checks that the other nodes have the triggers too.
+sub after_create_triggers {
+    my ($self) = @_;
+    $self->stop('Before the first row');
+    return;
+}
+
+# Five times a second the tool stops between two chunks. So the run can pause and throttle it.
 sub stop_at_checkpoints {
-    my (@sessions) = @_;
+    my ($self) = @_;
     my $next_chunk = NibbleIterator->can('_next_boundaries') or return;
-    my ($parent, $passed, $may_go) = (getppid(), Time::HiRes::time(), 0);
-    $SIG{USR1} = sub { $may_go = 1 };
+    my $passed     = Time::HiRes::time();
     no warnings qw(once redefine);
     *NibbleIterator::_next_boundaries = sub {
         if (abs(Time::HiRes::time() - $passed) > 0.2) {
-            local $| = 1;
-            $may_go = 0;
-            print "At a checkpoint: $$\n";
-            for (my $round = 1; !$may_go; $round++) {
-                Time::HiRes::sleep(0.02);
-                POSIX::_exit(1) if getppid() != $parent;
-                # A session that idles for hours would be ended.
-                $_->dbh->ping for $round % 1500 ? () : @sessions;
-            }
+            $self->stop('At a checkpoint');
             $passed = Time::HiRes::time();
         }
         return $next_chunk->(@_);

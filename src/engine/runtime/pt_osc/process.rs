@@ -50,6 +50,8 @@ pub(crate) enum Output {
     Copied(f64),
     /// It waits, and why: the same words for as long as it is the same reason.
     Pauses(String),
+    /// It has made its triggers, and reads no row until [`Tool::go_on`] is called for this process.
+    BeforeRows(i32),
     /// It stands between two chunks until [`Tool::go_on`] is called for this process.
     Checkpoint(i32),
     /// Anything else.
@@ -152,7 +154,11 @@ impl Tool {
 }
 
 fn said(line: &str) -> Output {
-    if let Some(process) = line.strip_prefix("At a checkpoint: ").and_then(|id| id.parse().ok()).filter(|id| *id > 0) {
+    let stands = |place: &str| line.strip_prefix(place).and_then(|id| id.parse().ok()).filter(|id| *id > 0);
+    if let Some(process) = stands("Before the first row: ") {
+        return Output::BeforeRows(process);
+    }
+    if let Some(process) = stands("At a checkpoint: ") {
         return Output::Checkpoint(process);
     }
     // Copying `app`.`t`:  60% 00:07 remain
