@@ -340,7 +340,7 @@ impl<'a> Round<'a> {
             let ran = self.command(&arguments, &mut faults).await?;
             self.tell(format!("{} ended with {}", arguments[0], ran.code));
             let _ = write!(said, "--- {}\n{}{}", arguments[0], ran.stdout, ran.stderr);
-            let lost = self.heal(&arguments).await.map_err(|why| format!("{why}\n{said}"))?;
+            let lost = self.heal(&arguments, ran.code).await.map_err(|why| format!("{why}\n{said}"))?;
             let came = self.came(&migration, arguments[0], &ran).await;
             if let Some(done) = came {
                 break done;
@@ -496,25 +496,28 @@ impl<'a> Round<'a> {
             if !(vote.is_about_a_conversion() && self.without_conversions.contains(&vote.node)) {
                 return Err(vote.to_string());
             }
-            let name = &vote.node;
-            note(&format!(
-                "chaos: known limit: {name} restarted during a roll of a type and was voted out. {}",
-                self.story
-            ));
-            self.tell(format!("{name} was voted out with error 1677"));
+            // Each start of the node ends in a vote of its own.
+            let told = format!("{} was voted out with error 1677", vote.node);
+            if !self.story.contains(&told) {
+                note(&format!("chaos: known limit: it restarted during a roll of a type. {}{told}", self.story));
+                self.tell(told);
+            }
         }
         Ok(())
     }
 
     /// What a person would start again is started again. Gives the nodes that do not come back as long as the others have
     /// different schemas.
-    async fn heal(&mut self, command: &[&str]) -> Result<Vec<&'a Node>, String> {
+    async fn heal(&mut self, command: &[&str], code: i32) -> Result<Vec<&'a Node>, String> {
         let sandbox = self.sandbox;
         self.nobody_was_voted_out()?;
         self.bootstrap_where_nobody_is_primary().await;
         for node in sandbox.nodes() {
             if command.contains(&node.name()) {
-                // As the run has said: a full state transfer.
+                // As the run has said: a full state transfer, and only after its end.
+                if !matches!(code, 0 | 5) {
+                    continue;
+                }
                 let _ = std::fs::remove_file(node.data_dir().join("grastate.dat"));
             }
             let state = node.status("wsrep_local_state_comment").await.ok().flatten();

@@ -35,6 +35,7 @@ pub fn tests() -> Vec<Trial> {
         trial("faults::the_balancer_is_gone", the_balancer_is_gone),
         trial("faults::the_network_is_cut_and_slow", the_network_is_cut_and_slow),
         trial("faults::a_node_is_gone_for_good", a_node_is_gone_for_good),
+        trial("faults::a_node_that_was_left_out_is_back_too_early", a_node_that_was_left_out_is_back_too_early),
         trial("faults::the_disk_is_full_on_one_node", the_disk_is_full_on_one_node),
         trial("faults::a_second_tool_and_a_person", a_second_tool_and_a_person),
         trial("faults::rsu_that_does_not_begin_is_caught", rsu_that_does_not_begin_is_caught),
@@ -200,10 +201,29 @@ async fn a_node_is_gone_for_good() -> Result<(), Error> {
     assert_eq!(ended, 6);
     let resume = |node: &Node| schema_with(scene.config.path(), &["resume", "--yes", "--gone-node", node.name()]);
     assert!(resume(&under).expect_code(3).stderr.contains("is in the cluster"));
-    resume(other).expect_code(0);
+    assert!(!resume(other).expect_code(0).stdout.contains("has joined again"));
     std::fs::remove_file(other.data_dir().join("grastate.dat")).unwrap();
     start_again(other).await?;
     scene.settle("a node is gone for good", 0).await
+}
+
+async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
+    let mut sandbox = cluster().await;
+    let scene = Scene::set(&sandbox, 5_000).await?;
+    let (run, under) = scene.held_under_ddl().await;
+    let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
+    other.kill().await?;
+    assert_eq!(tokio::task::spawn_blocking(move || run.end()).await.unwrap(), 6);
+    let without = Running::in_step(scene.config.path(), &["resume", "--yes", "--gone-node", other.name()]);
+    let without = after(without, "ddl_finished", 1).await;
+    without.signal(Signal::SIGKILL);
+    without.end();
+    start_again(other).await?;
+    let said = schema_with(scene.config.path(), &["resume", "--yes"]).expect_code(0).stdout;
+    assert!(said.contains(&format!("Left: Node {} has joined again", other.name())), "{said}");
+    scene.workload.stop();
+    sandbox.discard();
+    Ok(())
 }
 
 /// The run is asked to stop while a node is down that it has nothing to do with: its own node comes home all the same.
@@ -326,7 +346,9 @@ async fn the_network_is_cut_and_slow() -> Result<(), Error> {
 
 async fn the_disk_is_full_on_one_node() -> Result<Completion, Error> {
     let sandbox = cluster().await;
-    // The sort files of an index build go to the node's folder for temporary files.
+    // The sort files of an index build go to the node's folder for temporary files. So do large transactions on their way
+    // into the binary log: the table is filled first.
+    let scene = Scene::set(&sandbox, 200_000).await?;
     let full = sandbox.nodes()[1].tmp_dir();
     let mount = |arguments: &[&str]| {
         std::process::Command::new(arguments[0]).args(&arguments[1..]).arg(&full).status().unwrap().success()
@@ -335,7 +357,6 @@ async fn the_disk_is_full_on_one_node() -> Result<Completion, Error> {
         servers::note("What a full disk does to a roll was not tested: no file system can be mounted here.");
         return Ok(Completion::ignored_with("no file system can be mounted"));
     }
-    let scene = Scene::set(&sandbox, 200_000).await?;
     let run = scene.apply();
     let ended = tokio::task::spawn_blocking(move || run.end()).await.unwrap();
     assert!(mount(&["umount", "-l"]));

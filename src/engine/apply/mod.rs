@@ -196,6 +196,9 @@ pub(super) async fn go(
     {
         ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
     }
+    if ending.outcome.is_final() {
+        ending.left.extend(resume::lost_members::back_too_early(&plan.without, &cx.nodes.connector).await);
+    }
     let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
     cx.seconds.total += cx.seconds.verify_rows;
     let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));

@@ -20,12 +20,7 @@ pub struct LostMembers {
 /// The node that is in the primary component (exit 3).
 pub(crate) async fn are_away(nodes: &[String], connector: &Connector) -> Result<(), Failure> {
     for name in nodes {
-        // It may be out of the configuration already.
-        let Ok(node) = connector.node(name) else { continue };
-        let Ok(mut session) = connector.observer(node).await else { continue };
-        let now = provider(&mut session).await;
-        session.close().await;
-        if now.is_ok_and(|now| now.primary) {
+        if is_member(name, connector).await {
             return Err(Failure::refused(format!(
                 "Node {name} is in the cluster, so the run cannot end without it. Nothing was changed."
             ))
@@ -33,4 +28,28 @@ pub(crate) async fn are_away(nodes: &[String], connector: &Connector) -> Result<
         }
     }
     Ok(())
+}
+
+/// Warnings about the nodes that a run has left out, and that have joined again before its end. A state transfer has given
+/// them what their donor held half-way.
+pub(crate) async fn back_too_early(nodes: &[String], connector: &Connector) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for name in nodes {
+        if is_member(name, connector).await {
+            warnings.push(format!(
+                "Node {name} has joined again before the end of the run. It may hold the old schema, or triggers of the run. \
+                 Stop it, delete grastate.dat in its data folder, and start it again."
+            ));
+        }
+    }
+    warnings
+}
+
+async fn is_member(name: &str, connector: &Connector) -> bool {
+    // It may be out of the configuration already.
+    let Ok(node) = connector.node(name) else { return false };
+    let Ok(mut session) = connector.observer(node).await else { return false };
+    let now = provider(&mut session).await;
+    session.close().await;
+    now.is_ok_and(|now| now.primary)
 }

@@ -123,8 +123,8 @@ pub async fn take_over_as(
     }
     for name in &gone.nodes {
         executor.cx.hint(format!(
-            "{name} has no part in this run any more. Before it starts again, delete grastate.dat in its data folder: it \
-             then gets all data from another node. `schema verify` compares it afterwards."
+            "{name} has no part in this run any more. Start it only after the run has ended. First delete grastate.dat \
+             in its data folder: it then gets all data from another node. `schema verify` compares it afterwards."
         ));
     }
     let goal = match way {
