@@ -51,7 +51,7 @@ fn serve(node: &Node, listener: &TcpListener, end: &AtomicBool) {
         match listener.accept() {
             Ok((stream, _)) => {
                 let state = runtime.block_on(async {
-                    tokio::time::timeout(Duration::from_secs(1), node.status("wsrep_local_state_comment")).await
+                    tokio::time::timeout(Duration::from_secs(5), node.status("wsrep_local_state_comment")).await
                 });
                 let state = state.ok().and_then(Result::ok).flatten();
                 let _ = answer(stream, state.as_deref().unwrap_or("not reachable"));

@@ -453,7 +453,10 @@ async fn an_ill_group_and_a_last_server_are_left_alone() {
 #[tokio::test]
 async fn what_cannot_be_used_is_said_before_anything_is_done() {
     let server = Server::start(MEMORY, None);
-    let closed = crate::servers::free_port();
+    // Bound and not listening: a port that is merely free may go to the server of another test.
+    let held = tokio::net::TcpSocket::new_v4().unwrap();
+    held.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed = held.local_addr().unwrap().port();
     let mut unknown = settings(kind(&[server.port], "radmin"));
     unknown.servers.0.insert("n3".into(), "db3:3306".into());
     for (settings, code, expected) in [

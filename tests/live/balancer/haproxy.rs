@@ -474,8 +474,13 @@ async fn a_rule_that_names_a_server_does_not_bring_sessions_past_an_empty_node(s
 }
 
 async fn a_health_check_that_cuts_sessions_finds_none() -> Result<(), Error> {
-    let haproxies =
-        vec![HaproxyOptions { check: Check::Http, shutdown_sessions_when_down: true, ..HaproxyOptions::default() }];
+    let haproxies = vec![HaproxyOptions {
+        check: Check::Http,
+        shutdown_sessions_when_down: true,
+        // Else an answer that takes longer than the 0.2 s between checks counts as DOWN, and cuts the session.
+        extra_backend: "timeout check 10s".into(),
+        ..HaproxyOptions::default()
+    }];
     let options = Options { haproxies, ..Options::default() };
     let sandbox = Scoped::up("balancer-check", &options).await.unwrap();
     let _agents = ClusterCheck::start(sandbox.nodes()).unwrap();
