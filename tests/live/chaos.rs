@@ -30,6 +30,7 @@ use tokio::task::JoinHandle;
 use self::replica::StoppedReplica;
 use self::votes::Votes;
 use self::waits::Then;
+use crate::faults::prepare_state_transfer;
 use crate::long_runs::closed_window;
 use crate::referee::snapshot::Snapshot;
 use crate::resume::quick_config;
@@ -480,6 +481,7 @@ impl<'a> Round<'a> {
             self.without_conversions.push(node.name().to_owned());
         }
         for _ in 0..4 {
+            prepare_state_transfer(node);
             if node.start().await.is_ok() {
                 return;
             }

@@ -164,9 +164,20 @@ async fn the_node_under_ddl_is_killed() -> Result<(), Error> {
     scene.survive("node under DDL killed", run).await
 }
 
+/// What docs/reliability.md asks for before a full state transfer. The server would undo the DDL in which it crashed on the files
+/// of its donor, and so drop a table that the others have.
+pub fn prepare_state_transfer(node: &Node) {
+    let state = std::fs::read_to_string(node.data_dir().join("grastate.dat")).unwrap_or_default();
+    let seqno = state.lines().find_map(|line| line.strip_prefix("seqno:"));
+    if seqno.is_none_or(|seqno| seqno.trim() == "-1") {
+        let _ = std::fs::remove_file(node.data_dir().join("ddl_recovery.log"));
+    }
+}
+
 /// Starts a node as a service manager does: again when the server gives up. Galera's own joins fail at times (an IST
 /// that starts at a wrong seqno, a port that is not free yet), and that is not what is tested here.
 async fn start_again(node: &Node) -> Result<(), Error> {
+    prepare_state_transfer(node);
     for attempt in 1..3 {
         match node.start().await {
             Ok(()) => return Ok(()),
