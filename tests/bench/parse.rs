@@ -1,6 +1,6 @@
 //! How fast a file of DDL is split and parsed, and that hostile text takes time in proportion to its length.
 //!
-//! `cargo bench --bench parse`. Figures are in `docs/benchmarks.md`.
+//! `cargo bench --bench parse`.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::print_stdout)]
 

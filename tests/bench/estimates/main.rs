@@ -1,7 +1,7 @@
 //! What a plan predicts, and what it comes to: sets up tables of several sizes, calibrates once, and compares the
 //! predicted stall of each kind of statement with the one that is measured in plain TOI.
 //!
-//! `cargo bench --bench estimates -- --help`. Figures are in `docs/benchmarks.md`.
+//! `cargo bench --bench estimates -- --help`.
 
 // A benchmark says what is wrong by panicking; and it has no outside to hide from.
 #![allow(
