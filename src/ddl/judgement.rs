@@ -20,7 +20,6 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// The word that comes after `ALGORITHM=`.
     pub const fn keyword(self) -> &'static str {
         match self {
             Self::Instant => "INSTANT",
@@ -44,7 +43,6 @@ pub enum Lock {
 }
 
 impl Lock {
-    /// The word that comes after `LOCK=`.
     pub const fn keyword(self) -> &'static str {
         match self {
             Self::None => "NONE",
@@ -118,7 +116,6 @@ pub struct Compatibility {
     pub conditions: Vec<Condition>,
 }
 
-/// Why a server refuses a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// Kebab case, stable: `does-not-fit`.

@@ -9,9 +9,7 @@ use crate::sql::ServerVersion;
 /// `innodb_instant_alter_column_allowed`, from MDEV-20590 on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InstantColumns {
-    /// `never`
     Never,
-    /// `add_last`
     AddLast,
     /// `add_drop_reorder`, the default.
     #[default]
@@ -22,7 +20,6 @@ pub enum InstantColumns {
 /// the most expensive answer counts, so judge with each node's profile and take the worst.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerProfile {
-    /// The version.
     pub version: ServerVersion,
     /// What definitions mean on it.
     pub settings: Settings,
@@ -174,7 +171,6 @@ impl ServerProfile {
         ["STRICT_TRANS_TABLES", "STRICT_ALL_TABLES", "TRADITIONAL"].iter().any(|mode| self.has_mode(mode))
     }
 
-    /// Whether `sql_mode` holds a word.
     pub(crate) fn has_mode(&self, word: &str) -> bool {
         self.sql_mode.split(',').any(|one| one.trim() == word)
     }

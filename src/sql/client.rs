@@ -3,7 +3,6 @@
 use super::lexer::{Token, TokenKind};
 use super::{ClientCommand, Dialect, Statement, comma_separated};
 
-/// A command that was read.
 pub(super) struct ParsedCommand {
     /// How many bytes it has.
     pub(super) length: usize,

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use super::{Dialect, Span};
 
-/// The sorts of token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TokenKind {
     /// A keyword or a bare identifier; also one that begins with a digit, such as `2fa`.
@@ -35,14 +34,12 @@ impl TokenKind {
 /// A token; the text itself stays where it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// Which sort.
     pub kind: TokenKind,
     /// Where it stands in the text that was read.
     pub span: Span,
 }
 
 impl Token {
-    /// The token's text.
     pub fn text(self, source: &str) -> &str {
         self.span.of(source)
     }

@@ -69,7 +69,6 @@ impl<'a> Script<'a> {
 pub struct Piece<'a> {
     /// Its range in the file.
     pub span: Range<usize>,
-    /// What it is.
     pub content: Content<'a>,
 }
 
@@ -100,7 +99,6 @@ pub struct Pieces<'a> {
     position: Position,
 }
 
-/// How a statement ended.
 struct StatementEnd {
     /// After the last token, counted from the statement's beginning.
     end: usize,

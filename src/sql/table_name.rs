@@ -6,17 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::quote_name;
 
-/// The name of a table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TableName {
-    /// The database.
     pub database: String,
-    /// The table.
     pub table: String,
 }
 
 impl TableName {
-    /// `database`.`table`, from the two names.
     pub fn new(database: impl Into<String>, table: impl Into<String>) -> Self {
         Self { database: database.into(), table: table.into() }
     }

@@ -19,7 +19,6 @@ pub struct ServerVersion {
 }
 
 impl ServerVersion {
-    /// The version with these three numbers.
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch }
     }

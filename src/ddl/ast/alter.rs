@@ -11,7 +11,6 @@ use crate::sql::Span;
 pub enum LockWait {
     /// WAIT n: seconds.
     Seconds(u64),
-    /// NOWAIT.
     NoWait,
 }
 
@@ -24,16 +23,13 @@ pub struct Append {
     pub comma: bool,
 }
 
-/// ALTER TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterTable {
-    /// The table.
     pub table: ObjectName,
     /// ALTER ONLINE TABLE: LOCK=NONE.
     pub online: bool,
     /// ALTER IGNORE TABLE: rows that violate a new unique key are dropped.
     pub ignore: bool,
-    /// IF EXISTS.
     pub if_exists: bool,
     /// WAIT or NOWAIT.
     pub wait: Option<LockWait>,
@@ -63,12 +59,10 @@ impl AlterTable {
     }
 }
 
-/// One clause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {
     /// The clause without the comma around it. In `ADD COLUMN (c INT, d INT)` each column's definition.
     pub span: Span,
-    /// What it does.
     pub operation: Operation,
 }
 
@@ -82,9 +76,7 @@ impl Clause {
 /// Partitions that a maintenance clause names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartitionNames {
-    /// ALL
     All,
-    /// A list.
     Names(Vec<Ident>),
 }
 
@@ -93,21 +85,16 @@ pub enum PartitionNames {
 pub enum PartitionOp {
     /// ADD PARTITION (..)
     Add {
-        /// IF NOT EXISTS.
         if_not_exists: bool,
         /// The new partitions, where they are named.
         partitions: Vec<PartitionDef>,
         /// PARTITIONS n, where they are not.
         count: Option<u32>,
     },
-    /// DROP PARTITION
     Drop {
-        /// IF EXISTS.
         if_exists: bool,
-        /// Which.
         names: Vec<Ident>,
     },
-    /// TRUNCATE PARTITION
     Truncate(PartitionNames),
     /// COALESCE PARTITION n
     Coalesce(u32),
@@ -120,16 +107,13 @@ pub enum PartitionOp {
     },
     /// EXCHANGE PARTITION p WITH TABLE t
     Exchange {
-        /// The partition.
         partition: Ident,
-        /// The table.
         table: ObjectName,
         /// WITH VALIDATION, the default; false for WITHOUT VALIDATION.
         validation: bool,
     },
     /// CONVERT PARTITION p TO TABLE t
     ConvertToTable {
-        /// The partition.
         partition: Ident,
         /// The new table.
         table: ObjectName,
@@ -143,20 +127,14 @@ pub enum PartitionOp {
         /// WITH VALIDATION, the default.
         validation: bool,
     },
-    /// REBUILD PARTITION
     Rebuild(PartitionNames),
-    /// ANALYZE PARTITION
     Analyze {
-        /// Which.
         names: PartitionNames,
         /// PERSISTENT FOR: every row is read, not a sample.
         persistent: bool,
     },
-    /// CHECK PARTITION
     Check(PartitionNames),
-    /// OPTIMIZE PARTITION
     Optimize(PartitionNames),
-    /// REPAIR PARTITION
     Repair(PartitionNames),
     /// DISCARD PARTITION .. TABLESPACE
     Discard(PartitionNames),
@@ -181,39 +159,30 @@ impl PartitionOp {
     }
 }
 
-/// What a clause does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// ADD [COLUMN] [IF NOT EXISTS] column [FIRST | AFTER c]
     AddColumn {
-        /// IF NOT EXISTS.
         if_not_exists: bool,
-        /// The column.
         column: Box<ColumnDef>,
         /// Where it goes; at the end where nothing is written.
         position: Option<ColumnPosition>,
     },
     /// DROP [COLUMN] [IF EXISTS] c
     DropColumn {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The column.
         name: Ident,
     },
     /// MODIFY [COLUMN] [IF EXISTS] column [FIRST | AFTER c]
     ModifyColumn {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The column.
         column: Box<ColumnDef>,
         /// Where it goes; where it was if nothing is written.
         position: Option<ColumnPosition>,
     },
     /// CHANGE [COLUMN] [IF EXISTS] old column [FIRST | AFTER c]
     ChangeColumn {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The old name.
         old: Ident,
         /// The column, with its new name.
         column: Box<ColumnDef>,
@@ -222,102 +191,73 @@ pub enum Operation {
     },
     /// ALTER [COLUMN] [IF EXISTS] c SET DEFAULT value
     SetDefault {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The column.
         column: Ident,
-        /// The value.
         default: super::DefaultValue,
     },
     /// ALTER [COLUMN] [IF EXISTS] c DROP DEFAULT
     DropDefault {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The column.
         column: Ident,
     },
     /// RENAME COLUMN [IF EXISTS] a TO b
     RenameColumn {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The old name.
         from: Ident,
-        /// The new name.
         to: Ident,
     },
     /// ADD INDEX, KEY, UNIQUE, PRIMARY KEY, FULLTEXT, SPATIAL, VECTOR
     AddKey(Box<KeyDef>),
     /// DROP INDEX, DROP KEY
     DropKey {
-        /// IF EXISTS.
         if_exists: bool,
         /// The key. `PRIMARY` in quotes is the primary key.
         name: Ident,
     },
-    /// DROP PRIMARY KEY
     DropPrimaryKey {
-        /// IF EXISTS.
         if_exists: bool,
     },
     /// RENAME INDEX, RENAME KEY
     RenameKey {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The old name.
         from: Ident,
-        /// The new name.
         to: Ident,
     },
     /// ALTER INDEX, ALTER KEY [NOT] IGNORED
     AlterKey {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The key.
         name: Ident,
-        /// IGNORED.
         ignored: bool,
     },
     /// ADD [CONSTRAINT] FOREIGN KEY
     AddForeignKey(Box<ForeignKeyDef>),
-    /// DROP FOREIGN KEY
     DropForeignKey {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The foreign key.
         name: Ident,
     },
     /// ADD [CONSTRAINT] CHECK
     AddCheck(Box<CheckDef>),
     /// DROP CONSTRAINT: a check, a foreign key or a unique key.
     DropConstraint {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The constraint.
         name: Ident,
     },
     /// RENAME [TO | AS] t
     RenameTable(ObjectName),
     /// ADD PERIOD FOR p (s, e)
     AddPeriod {
-        /// IF NOT EXISTS.
         if_not_exists: bool,
         /// The period; SYSTEM_TIME is the one of system versioning.
         name: Ident,
-        /// The column with the start.
         start: Ident,
-        /// The column with the end.
         end: Ident,
     },
     /// DROP PERIOD FOR p
     DropPeriod {
-        /// IF EXISTS.
         if_exists: bool,
-        /// The period.
         name: Ident,
     },
-    /// ADD SYSTEM VERSIONING
     AddSystemVersioning,
-    /// DROP SYSTEM VERSIONING
     DropSystemVersioning,
     /// One table option: ENGINE, ROW_FORMAT, COMMENT, ...
     Option(TableOption),
@@ -328,25 +268,19 @@ pub enum Operation {
         /// COLLATE, in lower case.
         collation: Option<String>,
     },
-    /// FORCE
     Force,
     /// ENABLE KEYS (true), DISABLE KEYS (false)
     Keys(bool),
     /// ORDER BY, one column or expression each.
     OrderBy(Vec<Expr>),
-    /// DISCARD TABLESPACE
     DiscardTablespace,
-    /// IMPORT TABLESPACE
     ImportTablespace,
     /// ALGORITHM [=] x, in upper case
     Algorithm(String),
     /// LOCK [=] x, in upper case
     Lock(String),
-    /// PARTITION BY
     PartitionBy(Box<PartitionBy>),
-    /// REMOVE PARTITIONING
     RemovePartitioning,
-    /// Partition maintenance.
     Partition(Box<PartitionOp>),
     /// Not understood. Judged as the worst case, never skipped.
     Opaque,

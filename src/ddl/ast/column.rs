@@ -3,12 +3,9 @@
 use super::{CheckDef, DataType, Expr, Ident, References, TableOption};
 use crate::sql::Span;
 
-/// Where a column is put.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ColumnPosition {
-    /// FIRST
     First,
-    /// AFTER column
     After(Ident),
 }
 
@@ -24,9 +21,7 @@ pub enum ColumnKey {
 /// The value of a column that an INSERT does not name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DefaultValue {
-    /// DEFAULT NULL
     Null,
-    /// A literal.
     Literal(Expr),
     /// CURRENT_TIMESTAMP, NOW() and their synonyms.
     Now(Expr),
@@ -46,9 +41,7 @@ pub enum GeneratedKind {
 /// `[GENERATED ALWAYS] AS (..)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Generated {
-    /// The expression.
     pub expr: Expr,
-    /// How it is kept.
     pub kind: GeneratedKind,
 }
 
@@ -59,23 +52,17 @@ pub struct ColumnDef {
     pub span: Span,
     /// The column's name; after CHANGE the new one.
     pub name: Ident,
-    /// The type.
     pub data_type: DataType,
     /// `Some(false)` for NOT NULL, `Some(true)` for NULL, `None` where neither is written.
     pub nullable: Option<bool>,
-    /// DEFAULT.
     pub default: Option<DefaultValue>,
     /// ON UPDATE CURRENT_TIMESTAMP.
     pub on_update: Option<Expr>,
-    /// AUTO_INCREMENT.
     pub auto_increment: bool,
     /// PRIMARY KEY or UNIQUE in the definition.
     pub key: Option<ColumnKey>,
-    /// COMMENT.
     pub comment: Option<String>,
-    /// A generated column.
     pub generated: Option<Generated>,
-    /// INVISIBLE.
     pub invisible: bool,
     /// CHECK, with or without a name.
     pub check: Option<CheckDef>,

@@ -8,24 +8,17 @@ use crate::sql::Span;
 /// Where the columns of a new table come from, besides its own definitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CreateSource {
-    /// LIKE t
     Like(ObjectName),
     /// [AS] SELECT, VALUES, TABLE or WITH: the query.
     Query(Span),
 }
 
-/// CREATE TABLE.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CreateTable {
-    /// The table.
     pub table: ObjectName,
-    /// OR REPLACE.
     pub or_replace: bool,
-    /// TEMPORARY.
     pub temporary: bool,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
-    /// The columns.
     pub columns: Vec<ColumnDef>,
     /// The keys; those of column definitions stand there.
     pub keys: Vec<KeyDef>,
@@ -35,11 +28,9 @@ pub struct CreateTable {
     pub checks: Vec<CheckDef>,
     /// PERIOD FOR name (start, end).
     pub periods: Vec<(Ident, Ident, Ident)>,
-    /// WITH SYSTEM VERSIONING.
     pub system_versioning: bool,
     /// The options, in order.
     pub options: Vec<TableOption>,
-    /// PARTITION BY.
     pub partition_by: Option<PartitionBy>,
     /// LIKE or a query.
     pub source: Option<CreateSource>,
@@ -47,12 +38,9 @@ pub struct CreateTable {
     pub unknown: Vec<Span>,
 }
 
-/// CREATE INDEX.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateIndex {
-    /// The table.
     pub table: ObjectName,
-    /// OR REPLACE.
     pub or_replace: bool,
     /// The key, as if added by ALTER TABLE.
     pub key: KeyDef,
@@ -68,12 +56,9 @@ pub struct CreateIndex {
     pub unknown: Vec<Span>,
 }
 
-/// DROP INDEX.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DropIndex {
-    /// The table.
     pub table: ObjectName,
-    /// IF EXISTS.
     pub if_exists: bool,
     /// The key. `PRIMARY` in quotes is the primary key.
     pub name: Ident,
@@ -83,29 +68,22 @@ pub struct DropIndex {
     pub unknown: Vec<Span>,
 }
 
-/// CREATE VIEW.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateView {
-    /// The view.
     pub view: ObjectName,
     /// OR REPLACE; also ALTER VIEW.
     pub or_replace: bool,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
     /// The names of its columns, where they are written.
     pub columns: Vec<Ident>,
-    /// The query.
     pub query: Span,
 }
 
 /// CREATE or ALTER SEQUENCE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequenceDef {
-    /// The sequence.
     pub sequence: ObjectName,
-    /// OR REPLACE.
     pub or_replace: bool,
-    /// TEMPORARY.
     pub temporary: bool,
     /// IF [NOT] EXISTS.
     pub if_clause: bool,
@@ -118,9 +96,7 @@ pub struct SequenceDef {
 pub struct DatabaseDef {
     /// The database; ALTER DATABASE without a name alters the default one.
     pub name: Option<Ident>,
-    /// OR REPLACE.
     pub or_replace: bool,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
     /// CHARACTER SET, COLLATE, COMMENT.
     pub options: Vec<TableOption>,
@@ -129,11 +105,8 @@ pub struct DatabaseDef {
 /// DROP TABLE, VIEW, SEQUENCE, DATABASE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DropObjects {
-    /// TEMPORARY.
     pub temporary: bool,
-    /// IF EXISTS.
     pub if_exists: bool,
-    /// What is dropped.
     pub names: Vec<ObjectName>,
     /// WAIT or NOWAIT.
     pub wait: Option<LockWait>,

@@ -3,12 +3,10 @@
 use super::Ident;
 use crate::sql::{Function, Span};
 
-/// An expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expr {
     /// The whole expression, without parentheses that belong to the clause around it.
     pub span: Span,
-    /// What it refers to.
     pub facts: ExprFacts,
 }
 
@@ -23,7 +21,6 @@ pub struct ExprFacts {
     pub variables: bool,
     /// It reads a user variable, `@name`.
     pub user_variables: bool,
-    /// It holds a subquery.
     pub subquery: bool,
     /// It is one literal, possibly signed or with a character set prefix; `NULL` counts.
     pub literal: bool,

@@ -3,21 +3,15 @@
 use super::{Expr, Ident, ObjectName, TableOption};
 use crate::sql::Span;
 
-/// The kinds of key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum KeyType {
-    /// PRIMARY KEY
     Primary,
-    /// UNIQUE
     Unique,
     /// INDEX, KEY
     #[default]
     Index,
-    /// FULLTEXT
     Fulltext,
-    /// SPATIAL
     Spatial,
-    /// VECTOR
     Vector,
 }
 
@@ -36,11 +30,8 @@ impl KeyType {
 /// USING.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum IndexType {
-    /// BTREE
     Btree,
-    /// HASH
     Hash,
-    /// RTREE
     Rtree,
 }
 
@@ -49,11 +40,9 @@ pub enum IndexType {
 pub struct KeyPart {
     /// The column and what follows it.
     pub span: Span,
-    /// The column.
     pub column: Ident,
     /// A prefix, in characters for text and bytes otherwise.
     pub prefix: Option<u64>,
-    /// DESC.
     pub descending: bool,
 }
 
@@ -64,7 +53,6 @@ pub enum KeyOption {
     Using(IndexType),
     /// KEY_BLOCK_SIZE, in KiB as it is written.
     KeyBlockSize(u64),
-    /// COMMENT.
     Comment(String),
     /// WITH PARSER.
     Parser(String),
@@ -79,17 +67,12 @@ pub enum KeyOption {
 /// A key, as it stands in CREATE TABLE, ADD or CREATE INDEX.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyDef {
-    /// The definition.
     pub span: Span,
-    /// Which kind.
     pub key_type: KeyType,
     /// The name after CONSTRAINT; it becomes the key's name where no other is written. The primary key ignores it.
     pub constraint: Option<Ident>,
-    /// The name.
     pub name: Option<Ident>,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
-    /// The columns.
     pub parts: Vec<KeyPart>,
     /// `period WITHOUT OVERLAPS`: the period.
     pub without_overlaps: Option<Ident>,
@@ -115,19 +98,13 @@ impl KeyDef {
 /// ON DELETE, ON UPDATE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReferentialAction {
-    /// RESTRICT
     Restrict,
-    /// CASCADE
     Cascade,
-    /// SET NULL
     SetNull,
-    /// SET DEFAULT
     SetDefault,
-    /// NO ACTION
     NoAction,
 }
 
-/// REFERENCES.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct References {
     /// From REFERENCES to the last action.
@@ -136,26 +113,19 @@ pub struct References {
     pub table: ObjectName,
     /// The parent's columns; none stand for those that are called as the child's.
     pub columns: Vec<Ident>,
-    /// ON DELETE.
     pub on_delete: Option<ReferentialAction>,
-    /// ON UPDATE.
     pub on_update: Option<ReferentialAction>,
 }
 
-/// A foreign key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForeignKeyDef {
-    /// The definition.
     pub span: Span,
     /// The name after CONSTRAINT.
     pub constraint: Option<Ident>,
     /// The name after FOREIGN KEY.
     pub index_name: Option<Ident>,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
-    /// The columns.
     pub columns: Vec<Ident>,
-    /// What they refer to.
     pub references: References,
 }
 
@@ -166,14 +136,11 @@ impl ForeignKeyDef {
     }
 }
 
-/// A check constraint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckDef {
-    /// The definition.
     pub span: Span,
     /// The name after CONSTRAINT.
     pub name: Option<Ident>,
-    /// IF NOT EXISTS.
     pub if_not_exists: bool,
     /// What must not be false.
     pub expr: Expr,

@@ -35,7 +35,6 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind.
             pub const ALL: &[Kind] = &[$(Kind::$variant,)*];
 
             /// In snake case, as plans print it: `alter_table`.
@@ -45,7 +44,6 @@ macro_rules! kinds {
                 }
             }
 
-            /// The family.
             pub const fn class(self) -> Class {
                 match self {
                     $(Kind::$variant => Class::$class,)*

@@ -8,14 +8,12 @@ use crate::sql::Span;
 pub enum PartitionMethod {
     /// [LINEAR] HASH (expression)
     Hash {
-        /// LINEAR.
         linear: bool,
         /// Must be an integer.
         expr: Expr,
     },
     /// [LINEAR] KEY (columns)
     Key {
-        /// LINEAR.
         linear: bool,
         /// ALGORITHM={1|2}.
         algorithm: Option<u32>,
@@ -49,7 +47,6 @@ impl PartitionMethod {
     }
 }
 
-/// SUBPARTITION BY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubpartitionBy {
     /// Hash or key.
@@ -75,12 +72,9 @@ pub enum PartitionValues {
     Current,
 }
 
-/// One partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionDef {
-    /// The definition.
     pub span: Span,
-    /// Its name.
     pub name: Ident,
     /// Which rows go there; none for HASH and KEY.
     pub values: Option<PartitionValues>,
@@ -90,27 +84,20 @@ pub struct PartitionDef {
     pub subpartitions: Vec<SubpartitionDef>,
 }
 
-/// One subpartition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubpartitionDef {
-    /// The definition.
     pub span: Span,
-    /// Its name.
     pub name: Ident,
-    /// Its options.
     pub options: Vec<TableOption>,
 }
 
-/// PARTITION BY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionBy {
     /// From PARTITION to the last definition.
     pub span: Span,
-    /// The method.
     pub method: PartitionMethod,
     /// PARTITIONS n.
     pub count: Option<u32>,
-    /// SUBPARTITION BY.
     pub subpartition: Option<SubpartitionBy>,
     /// The partitions, where they are named.
     pub partitions: Vec<PartitionDef>,

@@ -6,14 +6,12 @@ use super::{
 };
 use crate::sql::Span;
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
     /// What its head says.
     pub kind: Kind,
     /// What it acts on, most important first: the table, view, routine, user, ...
     pub objects: Vec<ObjectName>,
-    /// What was read of it.
     pub body: Body,
     /// The variables of `SET STATEMENT .. FOR`, which hold for this statement only.
     pub set_statement: Vec<Assignment>,
@@ -51,24 +49,16 @@ impl Statement {
 /// What was read of a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// ALTER TABLE
     AlterTable(Box<AlterTable>),
-    /// CREATE TABLE
     CreateTable(Box<CreateTable>),
-    /// CREATE INDEX
     CreateIndex(Box<CreateIndex>),
-    /// DROP INDEX
     DropIndex(Box<DropIndex>),
-    /// RENAME TABLE
     RenameTable {
-        /// IF EXISTS.
         if_exists: bool,
         /// In order; each sees what the ones before it did.
         renames: Vec<Rename>,
     },
-    /// TRUNCATE TABLE
     TruncateTable {
-        /// The table.
         table: ObjectName,
         /// WAIT or NOWAIT.
         wait: Option<LockWait>,
@@ -98,9 +88,7 @@ pub enum Body {
 /// One pair of RENAME TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rename {
-    /// The old name.
     pub from: ObjectName,
-    /// The new name.
     pub to: ObjectName,
 }
 
@@ -109,7 +97,6 @@ pub struct Rename {
 pub struct Maintenance {
     /// LOCAL or NO_WRITE_TO_BINLOG: not replicated.
     pub local: bool,
-    /// The tables.
     pub tables: Vec<ObjectName>,
     /// ANALYZE .. PERSISTENT FOR: every row is read, not a sample.
     pub persistent: bool,
@@ -122,7 +109,6 @@ pub struct Maintenance {
 pub enum Scope {
     /// SESSION, LOCAL, or nothing.
     Session,
-    /// GLOBAL
     Global,
     /// `@x`
     User,
@@ -131,7 +117,6 @@ pub enum Scope {
 /// One `name = value` of SET.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// Whose variable.
     pub scope: Scope,
     /// The variable in lower case, without `@`.
     pub name: String,

@@ -30,73 +30,46 @@ pub enum BaseType {
     Float,
     /// DOUBLE, DOUBLE PRECISION, REAL, FLOAT8
     Double,
-    /// BIT
     Bit,
     /// CHAR, CHARACTER, NCHAR
     Char,
     /// VARCHAR, CHARACTER VARYING, NVARCHAR, VARCHAR2 in Oracle mode
     VarChar,
-    /// BINARY
     Binary,
     /// VARBINARY, CHAR BYTE, RAW in Oracle mode
     VarBinary,
-    /// TINYTEXT
     TinyText,
-    /// TEXT
     Text,
     /// MEDIUMTEXT, LONG, LONG VARCHAR
     MediumText,
     /// LONGTEXT, CLOB in Oracle mode
     LongText,
-    /// TINYBLOB
     TinyBlob,
-    /// BLOB
     Blob,
     /// MEDIUMBLOB, LONG VARBINARY
     MediumBlob,
-    /// LONGBLOB
     LongBlob,
-    /// ENUM
     Enum,
-    /// SET
     Set,
-    /// DATE
     Date,
-    /// TIME
     Time,
-    /// DATETIME
     DateTime,
-    /// TIMESTAMP
     Timestamp,
-    /// YEAR
     Year,
     /// JSON: LONGTEXT with a check
     Json,
-    /// UUID
     Uuid,
-    /// INET4
     Inet4,
-    /// INET6
     Inet6,
-    /// VECTOR
     Vector,
-    /// XMLTYPE
     XmlType,
-    /// GEOMETRY
     Geometry,
-    /// POINT
     Point,
-    /// LINESTRING
     LineString,
-    /// POLYGON
     Polygon,
-    /// MULTIPOINT
     MultiPoint,
-    /// MULTILINESTRING
     MultiLineString,
-    /// MULTIPOLYGON
     MultiPolygon,
-    /// GEOMETRYCOLLECTION
     GeometryCollection,
     /// A type that is not known here: a plugin's, or a later server's.
     Other(String),
@@ -218,7 +191,6 @@ impl BaseType {
 pub struct DataType {
     /// From the type's name to its last attribute that belongs to the type.
     pub span: Span,
-    /// Which type.
     pub name: BaseType,
     /// The first number in parentheses: characters, bytes, digits, dimensions or fractional seconds.
     pub length: Option<u64>,
@@ -226,7 +198,6 @@ pub struct DataType {
     pub decimals: Option<u32>,
     /// UNSIGNED, or implied by ZEROFILL or SERIAL.
     pub unsigned: bool,
-    /// ZEROFILL.
     pub zerofill: bool,
     /// CHARACTER SET, or what ASCII, UNICODE and NATIONAL stand for; in lower case. `binary` for BYTE.
     pub charset: Option<String>,

@@ -10,7 +10,6 @@ pub(super) struct AddedClauses {
     pub(super) lock: Option<Lock>,
 }
 
-/// Where the clauses go.
 #[derive(Clone, Copy)]
 pub(super) enum InsertAt {
     /// After what the statement says.

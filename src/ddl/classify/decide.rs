@@ -4,7 +4,6 @@ use crate::ddl::knowledge::{Fact, INSTANT_BLOCKERS, Known, LOCKS, RULES, Rule};
 use crate::ddl::{Algorithm, Lock, Reason};
 use crate::sql::ServerVersion;
 
-/// The answer of the rules.
 pub(super) struct Decision {
     pub(super) algorithm: Algorithm,
     pub(super) lock: Lock,

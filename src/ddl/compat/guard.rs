@@ -20,7 +20,6 @@ use crate::sql::{Dialect, TokenKind, quote_name as quote, tokens, unquote};
 pub enum Guard {
     /// A row of which this condition on `NEW` is true is refused.
     Refuse {
-        /// The condition.
         when: String,
         /// What is wrong with the row.
         fault: Fault,
@@ -29,14 +28,12 @@ pub enum Guard {
     },
     /// How much of the column's value is kept.
     Keep {
-        /// The column's name.
         column: String,
         /// An expression on `NEW`.
         part: String,
     },
     /// The same, converted in one time zone whatever that of the client is.
     KeepInZone {
-        /// The column's name.
         column: String,
         /// An expression on `NEW`.
         part: String,
@@ -45,7 +42,6 @@ pub enum Guard {
     },
     /// A column that only changed nodes have keeps its default.
     Unused {
-        /// The column's name.
         column: String,
         /// Its type, with character set and collation.
         kind: String,

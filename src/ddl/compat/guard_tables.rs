@@ -28,7 +28,6 @@ struct GuardedColumn {
 /// A unique key that not every node has, or that nodes certify differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyGuard {
-    /// The key's name.
     key: String,
     parts: Vec<GuardedColumn>,
     /// A second row of the same key is refused. `None` where every node does so by itself, and writers only have to notice

@@ -26,7 +26,6 @@ pub enum Writes {
 pub struct Rejection {
     /// The parent's database and name; `None` for the table that changes.
     pub parent: Option<(Option<String>, String)>,
-    /// The statements.
     pub writes: Writes,
     /// The same in words, with the error that they get.
     pub text: String,

@@ -2,7 +2,6 @@
 
 use crate::sql::ServerVersion;
 
-/// One fault.
 #[derive(Clone, Copy, Debug)]
 pub struct Bug {
     /// The issue.

@@ -12,11 +12,9 @@ pub enum Fact {
     AddsStoredColumn,
     /// A STORED generated column is added.
     AddsStoredGenerated,
-    /// A virtual column is added.
     AddsVirtualColumn,
     /// A virtual column is added before an existing one.
     AddsVirtualBeforeOld,
-    /// An AUTO_INCREMENT column is added.
     AddsAutoIncrement,
     /// The default of an added column depends on the row or differs from call to call: columns, uuid(), a sequence.
     AddsWithRowDefault,
@@ -24,7 +22,6 @@ pub enum Fact {
     AddsZeroDate,
     /// A column that is kept in the row is dropped.
     DropsStoredColumn,
-    /// A virtual column is dropped.
     DropsVirtualColumn,
     /// Columns that are kept in the row change their order, or their places among each other.
     MovesStoredColumn,
@@ -44,25 +41,20 @@ pub enum Fact {
     ChangesVirtualExpression,
     /// A type of a virtual column changes.
     ChangesVirtualType,
-    /// NOT NULL is dropped.
     DropsNotNull,
     /// NOT NULL is dropped from the unique key that stands for a primary key, and none takes its place.
     DropsNotNullOfKey,
     /// NOT NULL is dropped from a column of the clustered key.
     DropsNotNullOfClustered,
-    /// NOT NULL is added.
     AddsNotNull,
     /// NOT NULL is added to a TIMESTAMP that has a default.
     AddsNotNullTimestamp,
-    /// A column is renamed.
     RenamesColumn,
     /// Defaults, comments, visibility: nothing that is kept in rows or indexes.
     ChangesColumnMetadata,
-    /// A column gets AUTO_INCREMENT.
     GainsAutoIncrement,
     /// WITH or WITHOUT SYSTEM VERSIONING of a column changes.
     ChangesColumnVersioning,
-    /// A plain key is added.
     AddsPlainKey,
     /// A unique key is added that is not clustered.
     AddsUniqueKey,
@@ -72,13 +64,10 @@ pub enum Fact {
     DropsClusteredKey,
     /// A key loses a column, which is dropped.
     ShortensKey,
-    /// A key is dropped.
     DropsKey,
-    /// A FULLTEXT key is added.
     AddsFulltext,
     /// More than one FULLTEXT key is added.
     AddsManyFulltext,
-    /// A SPATIAL key is added.
     AddsSpatial,
     /// A VECTOR key is added or renamed.
     AddsVector,
@@ -88,37 +77,29 @@ pub enum Fact {
     SizesUniqueKey,
     /// A key is added to a virtual column that is added too.
     AddsKeyOnNewVirtual,
-    /// A key is renamed.
     RenamesKey,
     /// A unique key is renamed together with one of its columns.
     RenamesKeyAndColumn,
     /// A key becomes IGNORED, or its comment changes.
     ChangesKeyMetadata,
-    /// A foreign key is added.
     AddsForeignKey,
     /// A foreign key whose actions change a column from which a STORED one is computed is added.
     AddsForeignKeyOnStoredBase,
     /// A foreign key on a virtual column is added.
     AddsForeignKeyOnVirtual,
-    /// A foreign key is dropped.
     DropsForeignKey,
     /// A table's CHECK is added.
     AddsCheck,
-    /// A CHECK is dropped.
     DropsCheck,
-    /// A period is added.
     AddsPeriod,
-    /// System versioning is added.
     AddsVersioning,
     /// The system versioning that is added goes by transactions.
     AddsTransactionVersioning,
-    /// System versioning is dropped.
     DropsVersioning,
     /// FTS_DOC_ID is dropped or renamed while a FULLTEXT key stays.
     DropsFtsDocId,
     /// A column FTS_DOC_ID comes where a FULLTEXT key has, or left behind, a hidden one.
     ShowsFtsDocId,
-    /// The table's name changes.
     RenamesTable,
 
     // --- what the statement says ---
@@ -155,15 +136,12 @@ pub enum Fact {
     Opaque,
 
     // --- what the table and the server are like ---
-    /// The engine is InnoDB.
     InnoDb,
-    /// The engine is another one.
     OtherEngine,
     /// ROW_FORMAT=REDUNDANT.
     Redundant,
     /// ROW_FORMAT=COMPRESSED.
     Compressed,
-    /// The table is partitioned.
     Partitioned,
     /// A FULLTEXT key stands before or after.
     Fulltext,
@@ -196,7 +174,6 @@ pub enum Fact {
     WithoutOverlaps,
     /// The table has a VECTOR key.
     Vector,
-    /// The table is system-versioned.
     Versioned,
     /// Versioned by transactions before (row_start is BIGINT UNSIGNED).
     VersionedByTransaction,
@@ -212,7 +189,6 @@ pub enum Fact {
     AddsStoredColumnInside,
     /// The table is a sequence's.
     Sequence,
-    /// The table is temporary.
     Temporary,
     /// The default of an AUTO_INCREMENT column is a sequence's next value, or the like.
     DefaultsToSequence,
@@ -252,7 +228,6 @@ pub enum Fact {
     VirtualWithStoredOrder,
 }
 
-/// A set of facts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FactSet(u128);
 
@@ -273,12 +248,10 @@ impl FactSet {
         Self(self.0 & other.0)
     }
 
-    /// Adds one.
     pub const fn insert(&mut self, fact: Fact) {
         self.0 |= 1 << fact as u8;
     }
 
-    /// Whether it is in the set.
     pub const fn contains(self, fact: Fact) -> bool {
         self.0 & (1 << fact as u8) != 0
     }

@@ -14,7 +14,6 @@ const MYSQL_COLLATIONS: ServerVersion = ServerVersion::new(11, 4, 5);
 /// Something that came with a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Feature {
-    /// Where it stands.
     pub span: Span,
     /// Its name, as a message has it after "has no".
     pub name: String,

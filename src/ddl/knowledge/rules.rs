@@ -115,7 +115,6 @@ impl<T: Copy> Rule<T> {
 
 use Algorithm::{Copy as Rows, Inplace, Nocopy};
 
-/// The table.
 pub const RULES: &[Rule<Algorithm>] = &[
     // --- whatever the engine ---
     rule(

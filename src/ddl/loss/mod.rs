@@ -22,10 +22,8 @@ use crate::sql::Span;
 /// Data that a statement destroys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
-    /// What goes.
     #[serde(flatten)]
     pub lost: Lost,
-    /// The database that it is in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     /// The table or sequence; `None` where a whole database goes.
@@ -36,7 +34,6 @@ pub struct Loss {
     pub keep: Option<String>,
 }
 
-/// What goes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "what", rename_all = "snake_case")]
 pub enum Lost {
@@ -67,7 +64,6 @@ pub enum Lost {
     History,
     /// All values of a column.
     Column {
-        /// The column.
         column: String,
         /// What takes its place.
         then: Instead,
@@ -76,9 +72,7 @@ pub enum Lost {
     Values {
         /// The column, by its old name.
         column: String,
-        /// The old type.
         from: String,
-        /// The new type.
         to: String,
         /// Whether they are cut depends on the `sql_mode`, which is not known: a strict one refuses the statement.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

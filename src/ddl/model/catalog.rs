@@ -9,17 +9,13 @@ use crate::ddl::ast::{Kind, ObjectName};
 /// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Object {
-    /// A table.
     Table(Arc<Table>),
-    /// A view.
     View,
-    /// A sequence.
     Sequence,
     /// It was dropped or renamed away by a statement that was applied.
     Gone,
 }
 
-/// A database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Database {
     /// Its default character set; `None` for the server's.
@@ -79,7 +75,6 @@ pub struct Catalog {
     pub settings: Settings,
     /// The databases by name; `""` holds tables for which no database was named.
     pub databases: BTreeMap<String, Database>,
-    /// The default database.
     pub default_database: Option<String>,
     /// There are no databases but these.
     pub all_databases: bool,

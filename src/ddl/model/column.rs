@@ -9,7 +9,6 @@ use crate::ddl::ast::GeneratedKind;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ColumnId(pub u32);
 
-/// The visibility of a column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Visibility {
     /// Everyone.
@@ -61,29 +60,22 @@ pub struct Generated {
     pub functions: Vec<String>,
 }
 
-/// A column.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Column {
-    /// Its identity.
     pub id: ColumnId,
-    /// Its name.
     pub name: String,
-    /// Its type.
     pub data_type: ColumnType,
     /// Whether NULL is a value of it.
     pub nullable: bool,
     /// AUTO_INCREMENT without NULL or NOT NULL. To write it so makes the column NOT NULL, but SHOW CREATE TABLE prints
     /// so only where ALTER TABLE gave AUTO_INCREMENT to a column that stayed nullable.
     pub maybe_nullable: bool,
-    /// Its default.
     pub default: ColumnDefault,
     /// ON UPDATE CURRENT_TIMESTAMP.
     pub on_update_now: bool,
-    /// AUTO_INCREMENT.
     pub auto_increment: bool,
     /// How it is computed, for a generated column.
     pub generated: Option<Generated>,
-    /// Whether it is visible.
     pub visibility: Visibility,
     /// Its comment; empty for none.
     pub comment: String,

@@ -11,21 +11,17 @@ use super::column::{Column, ColumnId};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Columns(Vec<Arc<Column>>);
 
-/// The columns in order.
 pub type ColumnIter<'a> = std::iter::Map<Iter<'a, Arc<Column>>, fn(&'a Arc<Column>) -> &'a Column>;
 
 impl Columns {
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The columns in order.
     pub fn iter(&self) -> ColumnIter<'_> {
         self.0.iter().map(Arc::as_ref)
     }
@@ -60,12 +56,10 @@ impl Columns {
         by_order.or_else(|| self.0.iter().position(|column| column.id == id))
     }
 
-    /// The first column.
     pub fn first(&self) -> Option<&Column> {
         self.get(0)
     }
 
-    /// The last column.
     pub fn last(&self) -> Option<&Column> {
         self.0.last().map(Arc::as_ref)
     }

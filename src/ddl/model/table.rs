@@ -10,12 +10,10 @@ use crate::ddl::ast::{IndexType, KeyType, PartitionMethod, ReferentialAction, Ta
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(pub u32);
 
-/// A check.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Check {
     /// Its name; a column's own check has the column's name.
     pub name: String,
-    /// The expression's text.
     pub text: String,
     /// The columns that it reads.
     pub columns: Vec<ColumnId>,
@@ -26,31 +24,24 @@ pub struct Check {
 /// One column of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KeyPart {
-    /// The column.
     pub column: ColumnId,
     /// The prefix in characters (bytes for binary types), where the key does not hold whole values.
     pub prefix: Option<u64>,
-    /// DESC.
     pub descending: bool,
 }
 
-/// A key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Key {
-    /// Its identity.
     pub id: KeyId,
     /// Its name; `PRIMARY` for the primary key.
     pub name: String,
-    /// Which kind.
     pub kind: KeyType,
-    /// Its columns.
     pub parts: Vec<KeyPart>,
     /// USING, where it was written.
     pub using: Option<IndexType>,
     /// A unique key that is kept as a hash of its values, in a hidden virtual column: too long for an index (blobs
     /// without prefix, long strings) or USING HASH on an engine without hash indexes.
     pub long_hash: bool,
-    /// IGNORED.
     pub ignored: bool,
     /// Made by the server for a foreign key: it goes silently when another key can do its work.
     pub generated_for_fk: bool,
@@ -73,18 +64,13 @@ impl Key {
     }
 }
 
-/// A foreign key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForeignKey {
-    /// Its name.
     pub name: String,
-    /// Its columns.
     pub columns: Vec<ColumnId>,
     /// The parent's database; `None` for the same one.
     pub parent_database: Option<String>,
-    /// The parent table.
     pub parent_table: String,
-    /// The parent's columns.
     pub parent_columns: Vec<String>,
     /// ON DELETE; RESTRICT where nothing was written.
     pub on_delete: ReferentialAction,
@@ -100,18 +86,13 @@ impl ForeignKey {
     }
 }
 
-/// A period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Period {
-    /// Its name.
     pub name: String,
-    /// The column with the start.
     pub start: ColumnId,
-    /// The column with the end.
     pub end: ColumnId,
 }
 
-/// System versioning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Versioning {
     /// The columns of the period: named ones, or the hidden `row_start` and `row_end`.
@@ -122,7 +103,6 @@ pub struct Versioning {
     pub by_transaction: bool,
 }
 
-/// One partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partition {
     /// Its name; `p0`, `p1`, .. where the server named it.
@@ -131,11 +111,9 @@ pub struct Partition {
     pub values: Option<String>,
     /// The names of its subpartitions, where there are any.
     pub subpartitions: Vec<String>,
-    /// Its options.
     pub options: BTreeMap<String, String>,
 }
 
-/// Partitioning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partitioning {
     /// The method, as it was written. Its spans belong to the statement that wrote it: use [`Self::text`] instead.
@@ -152,7 +130,6 @@ pub struct Partitioning {
     pub subpartition_columns: Vec<ColumnId>,
 }
 
-/// Table options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableOptions {
     /// The engine as the server spells it: `InnoDB`, `MyISAM`, `Aria`, `MEMORY`.
@@ -186,14 +163,11 @@ pub enum HiddenDocId {
     Gone,
 }
 
-/// A table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     /// Its database; `None` where none was named and no USE stands before it.
     pub database: Option<String>,
-    /// Its name.
     pub name: String,
-    /// TEMPORARY.
     pub temporary: bool,
     /// The columns in order, hidden ones of system versioning included at the end.
     pub columns: Columns,
@@ -202,15 +176,11 @@ pub struct Table {
     pub keys: Vec<Key>,
     /// The foreign keys of this table as the child.
     pub foreign_keys: Vec<ForeignKey>,
-    /// The checks.
     pub checks: Vec<Check>,
     /// Application periods.
     pub periods: Vec<Period>,
-    /// System versioning.
     pub versioning: Option<Versioning>,
-    /// Partitioning.
     pub partitioning: Option<Partitioning>,
-    /// The options.
     pub options: TableOptions,
     /// The definition held something that was not understood, or came from a query: what is here is a part of the
     /// truth. The worst case must be assumed.
@@ -235,7 +205,6 @@ impl Table {
         self.columns.iter().find(|column| same_name(&column.name, name))
     }
 
-    /// A column by identity.
     pub fn column_by_id(&self, id: ColumnId) -> Option<&Column> {
         self.columns.get(self.columns.place_of(id)?)
     }
@@ -313,7 +282,6 @@ impl Table {
         !self.incomplete && !self.supposed
     }
 
-    /// Whether the engine is InnoDB.
     pub(crate) fn is_innodb(&self) -> bool {
         self.options.engine.eq_ignore_ascii_case("innodb")
     }

@@ -7,7 +7,6 @@ use crate::ddl::ast::BaseType;
 /// A resolved column type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ColumnType {
-    /// Which type.
     pub base: BaseType,
     /// Characters of CHAR and VARCHAR, bytes of BINARY and VARBINARY, digits of DECIMAL, display width of integers,
     /// bits of BIT, dimensions of VECTOR, digits of YEAR; with the server's default filled in. `None` where there is
@@ -16,9 +15,7 @@ pub struct ColumnType {
     /// Digits after the point of DECIMAL, FLOAT(m,d), DOUBLE(m,d); fractional seconds of TIME, DATETIME, TIMESTAMP
     /// (0 filled in).
     pub decimals: Option<u32>,
-    /// UNSIGNED.
     pub unsigned: bool,
-    /// ZEROFILL.
     pub zerofill: bool,
     /// The character set in lower case, for types that have one. `utf8` is resolved to `utf8mb3`. `None` also where
     /// it is not known, because it is inherited and the server's default was not given.

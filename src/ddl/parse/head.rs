@@ -12,7 +12,6 @@ const fn head(kind: Kind) -> Read {
 }
 
 impl Cursor<'_> {
-    /// Reads the statement.
     pub(super) fn statement(&mut self) -> Read {
         let mark = self.mark();
         let Some(token) = self.bump() else { return (Kind::Unknown, Vec::new(), Body::Opaque) };

@@ -51,7 +51,6 @@ impl Cursor<'_> {
         Some(name)
     }
 
-    /// An identifier or a string.
     pub(super) fn name_or_string(&mut self) -> Option<String> {
         match self.peek(0)?.kind {
             TokenKind::String => self.string(),

@@ -142,7 +142,6 @@ fn decoded(text: &str) -> String {
 /// A column or a table that was dropped and is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
-    /// The database.
     pub database: String,
     /// The table as it is called today.
     pub table: String,

@@ -36,7 +36,6 @@ pub struct ShadowColumns {
 /// A column, and the hidden one beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shadowed {
-    /// Its name.
     pub name: String,
     /// The name of the hidden one.
     pub hidden: String,

@@ -15,7 +15,6 @@ use crate::sql::{Dialect, tokens, unquote};
 /// More clauses than this are not taken apart: who writes so many has a reason, and every order is judged.
 const MOST: usize = 16;
 
-/// One part.
 #[derive(Clone, Debug)]
 pub struct SplitPart {
     /// The text: the head of the whole, and some of its clauses.

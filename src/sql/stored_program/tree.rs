@@ -11,7 +11,6 @@ pub enum Step {
     Run(Span),
     /// The conditions of IF and ELSEIF with what they run. ELSE has no condition.
     If(Vec<(Option<Span>, Vec<Step>)>),
-    /// WHILE.
     While(Span, Vec<Step>),
     /// BEGIN .. END.
     Block(Block),

@@ -11,7 +11,6 @@ use crate::ddl::model::{Applied, Table};
 use crate::ddl::{Loss, Lost, parse};
 use crate::sql::Dialect;
 
-/// How to undo a statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollback {
     /// The DDL that undoes it, where there is one.

@@ -4,14 +4,12 @@ use std::cmp::Ordering;
 
 use crate::sql::{Dialect, Token, TokenKind, tokens, unquote};
 
-/// One value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Bound {
     /// MAXVALUE
     Max,
     /// DEFAULT
     Rest,
-    /// NULL
     Null,
     Number(i128),
     Text(String),
