@@ -128,7 +128,6 @@ impl Failure {
         Self::new(ExitCode::Unobservable, message)
     }
 
-    /// Adds a sentence that helps.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());

@@ -24,7 +24,6 @@ pub enum Trouble {
 /// An error of one balancer. Nothing that this module did is left behind unless [`Error::left`] says so.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// What sort of trouble it is.
     pub trouble: Trouble,
     /// Which balancer, by its label in messages.
     pub balancer: String,
@@ -37,12 +36,10 @@ pub struct Error {
 }
 
 impl Error {
-    /// An error of `balancer`.
     pub fn new(trouble: Trouble, balancer: impl Into<String>, message: impl Into<String>) -> Self {
         Self { trouble, balancer: balancer.into(), message: message.into(), hints: Vec::new(), left: Vec::new() }
     }
 
-    /// Adds a sentence that helps.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());

@@ -54,7 +54,6 @@ pub struct Fleet {
 /// What was found in all balancers before one node was drained. It goes into the journal before the drain begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FleetSaved {
-    /// The node.
     pub node: String,
     /// By the label of the balancer.
     pub balancers: BTreeMap<String, SavedState>,
@@ -88,7 +87,6 @@ impl Fleet {
         self.permit = Some(permit);
     }
 
-    /// The labels of all balancers.
     pub fn labels(&self) -> impl Iterator<Item = &str> {
         self.balancers.iter().map(|balancer| balancer.label())
     }

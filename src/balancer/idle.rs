@@ -42,7 +42,6 @@ const MOVE: Duration = Duration::from_secs(1);
 pub struct Client {
     /// The connection's id on the node.
     pub id: u64,
-    /// The user.
     pub user: String,
     /// Host and port, as the node sees them: behind a balancer it is the balancer.
     pub host: String,
@@ -80,7 +79,6 @@ impl From<&Policy> for Rules {
     }
 }
 
-/// What to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// The node is empty, seen from both ends.
@@ -117,7 +115,6 @@ pub struct Proof {
 }
 
 impl Proof {
-    /// The beginning: nothing has been seen.
     pub fn new(rules: Rules) -> Self {
         Self { rules, empty: 0, begun: None, came: 0, round: None, left: 0, bystanders_are_direct: false }
     }

@@ -167,7 +167,6 @@ pub struct Hazards {
 pub struct Hazard {
     /// What it is.
     pub saw: String,
-    /// What to do about it.
     pub advice: &'static str,
 }
 

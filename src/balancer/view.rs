@@ -84,7 +84,6 @@ impl View {
 /// What one balancer says about one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NodeView {
-    /// The node's name in the configuration.
     pub node: String,
     /// The best of the standings of its places: a node that serves in one backend serves.
     pub standing: Standing,

@@ -22,7 +22,6 @@ pub(super) const SIGNALS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal
 pub(super) struct Caught(Option<unix::Signal>);
 
 impl Caught {
-    /// Waits for it.
     pub(super) async fn recv(&mut self) -> Option<()> {
         match &mut self.0 {
             Some(stream) => stream.recv().await,

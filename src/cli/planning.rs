@@ -145,7 +145,6 @@ impl RequestArgs {
         if self.down { Direction::Down } else { Direction::Up }
     }
 
-    /// Reads the statements.
     pub(super) fn texts(&self) -> Result<Vec<Text>, Failure> {
         let mut texts = self.input.read()?;
         if self.down && (texts.len() > 1 || self.input.folder().is_some()) {

@@ -11,9 +11,7 @@ use crate::server_error;
 pub enum ConnectReason {
     /// Nothing listens there, or the network says that the host cannot be reached.
     Refused,
-    /// No answer within the time limit.
     TimedOut,
-    /// The host's name is not known.
     NoSuchHost,
     /// The server does not accept this user and password, or not from here.
     Denied,
@@ -36,11 +34,9 @@ pub enum ClusterError {
     /// No session. Nothing was sent.
     #[error("Node {node}{} {}: {message}.", place(node, address), reason.verb())]
     Connect {
-        /// The node.
         node: String,
         /// Where it was tried.
         address: String,
-        /// The kind of failure.
         reason: ConnectReason,
         /// What the network, the library or the server said.
         message: String,
@@ -48,13 +44,11 @@ pub enum ClusterError {
     /// The server answered with an error.
     #[error("Node {node} answered with error {code} ({sqlstate}): {message}{}", allowed(grant.as_deref()))]
     Server {
-        /// The node.
         node: String,
         /// MariaDB's error number.
         code: u16,
         /// The five characters of the SQL state.
         sqlstate: String,
-        /// The server's words.
         message: String,
         /// The GRANT that would have let it through, where a privilege is missing.
         grant: Option<String>,
@@ -62,21 +56,16 @@ pub enum ClusterError {
     /// The statement was sent, and its outcome is not known. The session is of no further use.
     #[error("Node {node} was interrupted: {} It is unknown whether the statement ran.", sentence(why))]
     Interrupted {
-        /// The node.
         node: String,
         /// Whether time ran out or the connection broke.
         why: String,
     },
     /// The session was interrupted before and takes nothing further. Nothing was sent.
     #[error("The session with node {node} was interrupted before and cannot be used again.")]
-    Unusable {
-        /// The node.
-        node: String,
-    },
+    Unusable { node: String },
     /// The answer does not have the expected form.
     #[error("Node {node} gave an answer of an unexpected form: {what}.")]
     Shape {
-        /// The node.
         node: String,
         /// Column and value.
         what: String,

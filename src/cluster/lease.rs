@@ -23,9 +23,7 @@ pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(10);
 pub struct Holder {
     /// The user of the operating system.
     pub user: String,
-    /// The host.
     pub host: String,
-    /// The process.
     pub pid: u32,
     /// The boot and the process name space in which the number means something, and when the process started.
     pub place: String,

@@ -17,7 +17,6 @@ const MAX_PACKET: usize = 1 << 30;
 /// How long a statement waits for its answer before it is looked whether the node lives, and again.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
 
-/// User, password and encryption.
 #[derive(Clone)]
 pub(super) struct Credentials {
     pub(super) user: String,

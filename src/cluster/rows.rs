@@ -6,7 +6,6 @@ use mysql_async::Value;
 
 use super::ClusterError;
 
-/// The rows of one result.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     node: Arc<str>,
@@ -19,22 +18,18 @@ impl Rows {
         Self { node, columns, rows }
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// How many columns they have.
     pub fn width(&self) -> usize {
         self.columns.len()
     }
 
-    /// One after the other.
     pub fn iter(&self) -> impl Iterator<Item = Row<'_>> {
         self.rows.iter().map(|values| Row { of: self, values })
     }
 
-    /// The first.
     pub fn first(&self) -> Option<Row<'_>> {
         self.iter().next()
     }
@@ -53,7 +48,6 @@ impl Rows {
     }
 }
 
-/// One row.
 #[derive(Clone, Copy, Debug)]
 pub struct Row<'a> {
     of: &'a Rows,
@@ -61,7 +55,6 @@ pub struct Row<'a> {
 }
 
 impl Row<'_> {
-    /// How many columns it has.
     pub fn width(&self) -> usize {
         self.values.len()
     }
@@ -90,7 +83,6 @@ fn show(value: &Value) -> String {
 
 /// How a column is named: by 0-based position or by name.
 pub trait Column: std::fmt::Debug {
-    /// The position in `columns`.
     fn position(&self, columns: &[String]) -> Option<usize>;
 }
 

@@ -13,12 +13,9 @@ const DEFAULT_PORT: u16 = 3306;
 pub enum Address {
     /// A host name or IP address (an IPv6 address without brackets) and a port.
     Tcp {
-        /// The host.
         host: String,
-        /// The port.
         port: u16,
     },
-    /// The path of a unix socket.
     Unix(PathBuf),
 }
 
@@ -93,13 +90,10 @@ impl fmt::Display for Address {
     }
 }
 
-/// The text is no address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not an address: {why}")]
 pub struct NotAnAddress {
-    /// What was given.
     pub text: String,
-    /// What is wrong with it.
     pub why: &'static str,
 }
 

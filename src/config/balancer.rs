@@ -49,7 +49,6 @@ pub enum BalancerKind {
     None,
 }
 
-/// HAProxy.
 #[derive(Clone, Debug)]
 pub struct HaProxy {
     /// The runtime sockets, at least one: several processes may share a configuration.
@@ -60,20 +59,16 @@ pub struct HaProxy {
     pub master_cli: bool,
 }
 
-/// ProxySQL.
 #[derive(Clone, Debug)]
 pub struct ProxySql {
     /// The admin ports, at least one: a ProxySQL cluster has several.
     pub addresses: Vec<Address>,
-    /// The admin user.
     pub user: String,
-    /// The admin user's password.
     pub password: PasswordSource,
     /// Only these host groups; all in which a node stands when empty.
     pub hostgroups: Vec<u32>,
 }
 
-/// MaxScale.
 #[derive(Clone, Debug)]
 pub struct MaxScale {
     /// The REST API's addresses, at least one, such as `https://maxscale:8989`, without a slash at the end.
@@ -91,9 +86,7 @@ pub struct MaxScale {
 /// A StatefulSet, written `NAMESPACE/NAME`.
 #[derive(Clone, Debug)]
 pub struct Kubernetes {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// The kubeconfig, where it is not the one that kubectl would use.
     pub kubeconfig: Option<PathBuf>,

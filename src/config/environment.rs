@@ -16,7 +16,6 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Reads the process's environment.
     pub(crate) fn of_process() -> Self {
         let text = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let user = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten().map(|user| user.name);

@@ -174,7 +174,6 @@ pub(super) struct Notify {
     pub(super) command: Option<String>,
 }
 
-/// Reads the text of a `schema.toml`.
 pub(super) fn parse(path: &Path, text: &str) -> Result<File, ConfigError> {
     toml::from_str(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);

@@ -17,7 +17,6 @@ const MOVE_POOLS: &str =
 /// What is to stand in the file.
 #[derive(Clone, Debug, Default)]
 pub struct Draft {
-    /// The nodes.
     pub nodes: Vec<Node>,
     /// The other keys of `[cluster]`: who logs in, and how.
     pub cluster: Vec<(String, String)>,
@@ -141,7 +140,6 @@ impl Draft {
         list + "]\n"
     }
 
-    /// The file's text.
     pub fn text(&self) -> String {
         let mut body = format!("# docs/configuration.md has every key.\n\n[cluster]\n{}", self.node_list());
         let mut keys = self.cluster.clone();

@@ -50,12 +50,10 @@ impl PasswordSource {
     }
 }
 
-/// The credentials for logging in.
 #[derive(Clone, Default)]
 pub struct Login {
     /// The database user.
     pub user: String,
-    /// Where the password comes from.
     pub password: PasswordSource,
     /// Where both were found, for who is refused: `the user from --user, the password from ~/.my.cnf`.
     pub origin: String,

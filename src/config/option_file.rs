@@ -19,7 +19,6 @@ const MAX_DEPTH: usize = 10;
 /// What an option file says about how to connect.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClientOptions {
-    /// The file itself.
     pub(super) path: PathBuf,
     pub(super) user: Option<String>,
     pub(super) password: Option<SecretString>,

@@ -17,13 +17,10 @@ pub struct Settings {
     pub nodes: Vec<Node>,
     /// The node that is asked for the others, when `nodes` is empty.
     pub discover_from: Option<Address>,
-    /// The credentials for logging in.
     pub login: Login,
     /// Another account makes the changes (`change_defaults_file`), and this one only looks.
     pub changed_by_another: bool,
-    /// How connections are encrypted.
     pub tls: Tls,
-    /// How long things may take.
     pub timeouts: Timeouts,
     /// `[policy]`.
     pub policy: Policy,
@@ -41,19 +38,16 @@ pub struct Settings {
     pub notify: String,
 }
 
-/// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
     /// The name that the site uses for it.
     pub name: String,
-    /// Where it listens.
     pub address: Address,
 }
 
 /// Whether and how connections are encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// How strict to be.
     pub mode: TlsMode,
     /// The certificate authority (PEM); without it the public ones that the program brings.
     pub ca: Option<PathBuf>,
@@ -88,7 +82,6 @@ impl TlsMode {
     ];
 }
 
-/// How long things may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// From the first packet to a logged-in session.
@@ -144,7 +137,6 @@ pub struct Upgrade {
     pub upgrade_tables: Option<String>,
     /// How long a node stays back in service before the next one.
     pub settle: Duration,
-    /// How long one command may take.
     pub command_timeout: Duration,
 }
 

@@ -46,14 +46,11 @@ pub struct Reply {
     pub error: Option<ServerError>,
 }
 
-/// An error of the server's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerError {
-    /// Its number.
     pub code: u16,
     /// The five characters of the SQL state.
     pub state: String,
-    /// The server's words.
     pub message: String,
 }
 

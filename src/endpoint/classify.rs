@@ -47,7 +47,6 @@ pub(super) enum Intent {
     ExecuteText(String),
 }
 
-/// Reads a statement.
 pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
     let tree = crate::ddl::parse(text, dialect);
     let temporary = match &tree.body {

@@ -84,7 +84,6 @@ pub struct Change {
     pub of_rows: bool,
     /// The row changes of the open transaction, which the change commits.
     pub writes: Vec<Write>,
-    /// The statement.
     pub sql: String,
     /// How the session reads it.
     pub dialect: Dialect,

@@ -11,7 +11,6 @@ pub use upgrade::UpgradeEvent;
 use crate::run::{Direction, Outcome, Standing};
 use crate::verify::rows::RowVerdict;
 
-/// The version of the events' form.
 pub(crate) const EVENT_VERSION: u32 = 1;
 
 /// One thing that happened. Times in seconds.
@@ -24,9 +23,7 @@ pub enum Event {
         command: &'static str,
         /// One line for people.
         title: String,
-        /// How many statements.
         statements: usize,
-        /// How many passes.
         passes: usize,
         /// The nodes, in the order of a roll.
         nodes: Vec<String>,
@@ -36,14 +33,12 @@ pub enum Event {
     },
     /// Something was checked.
     Check {
-        /// What.
         check: String,
         /// The node, where it is about one.
         #[serde(skip_serializing_if = "Option::is_none")]
         node: Option<String>,
         /// It holds.
         ok: bool,
-        /// In words.
         text: String,
     },
     /// The conversion window is open on every node.
@@ -54,13 +49,9 @@ pub enum Event {
     /// Every node has its own value back.
     WindowClosed {},
     /// A node is being taken out of every balancer.
-    DrainStarted {
-        /// The node.
-        node: String,
-    },
+    DrainStarted { node: String },
     /// Sessions are leaving.
     DrainProgress {
-        /// The node.
         node: String,
         /// Sessions by the balancers' count.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,27 +60,18 @@ pub enum Event {
         clients: usize,
     },
     /// Triggers refuse from now on what only one of the two schemas can hold.
-    Guarded {
-        /// The tables.
-        tables: Vec<String>,
-    },
+    Guarded { tables: Vec<String> },
     /// They are gone from every node.
-    Unguarded {
-        /// The tables.
-        tables: Vec<String>,
-    },
+    Unguarded { tables: Vec<String> },
     /// No client is left on the node.
     Drained {
-        /// The node.
         node: String,
-        /// How long it took.
         seconds: f64,
         /// Connections that were closed because the policy says so.
         closed: usize,
     },
     /// RSU is in force on the node.
     RsuProven {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -104,7 +86,6 @@ pub enum Event {
     },
     /// RSU did not begin, or something holds the statement up; it was ended and is tried again.
     Retry {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -113,7 +94,6 @@ pub enum Event {
     },
     /// The statement works.
     DdlStarted {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -127,7 +107,6 @@ pub enum Event {
     },
     /// How far it is.
     DdlProgress {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -140,13 +119,10 @@ pub enum Event {
         /// Since it started.
         seconds: f64,
     },
-    /// The statement came to its end.
     DdlFinished {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
-        /// How long it took.
         seconds: f64,
         /// The server's error.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,34 +135,21 @@ pub enum Event {
     },
     /// Write sets wait to be applied.
     CatchUpProgress {
-        /// The node.
         node: String,
         /// How many.
         queue: u64,
     },
     /// The node is Synced again.
     CaughtUp {
-        /// The node.
         node: String,
-        /// How long it took.
         seconds: f64,
         /// The longest queue that was seen.
         queue: u64,
     },
     /// The node is back in every balancer and serves.
-    Admitted {
-        /// The node.
-        node: String,
-        /// How long it took.
-        seconds: f64,
-    },
+    Admitted { node: String, seconds: f64 },
     /// The node serves for a while before the next one goes.
-    Settling {
-        /// The node.
-        node: String,
-        /// For how long.
-        seconds: f64,
-    },
+    Settling { node: String, seconds: f64 },
     /// A statement is on its way to all nodes. It cannot be stopped any more.
     ToiSent {
         /// The node that it was sent to.
@@ -198,7 +161,6 @@ pub enum Event {
     },
     /// How far a node is.
     ToiProgress {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -211,7 +173,6 @@ pub enum Event {
     ToiFinished {
         /// The statement's index in the plan.
         statement: usize,
-        /// How long it took.
         seconds: f64,
         /// The server's error.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -219,7 +180,6 @@ pub enum Event {
     },
     /// Rows are about to change on one node; they replicate from there.
     RowsStarted {
-        /// The node.
         node: String,
         /// The statement's index in the plan.
         statement: usize,
@@ -239,9 +199,7 @@ pub enum Event {
     RowsFinished {
         /// The statement's index in the plan.
         statement: usize,
-        /// How many.
         rows: u64,
-        /// How long it took.
         seconds: f64,
     },
     /// Schemas were compared and are what they should be.
@@ -255,27 +213,19 @@ pub enum Event {
     ComparingRows {
         /// How many so far.
         rows: u64,
-        /// In words.
         text: String,
     },
     /// That has ended.
     RowsCompared {
         /// The nodes that were compared.
         nodes: Vec<String>,
-        /// The tables.
         tables: Vec<String>,
-        /// The answer.
         verdict: RowVerdict,
-        /// How many rows were compared.
         rows: u64,
-        /// In words.
         text: String,
     },
     /// Something does not hold yet, and is waited for.
-    Waiting {
-        /// What.
-        text: String,
-    },
+    Waiting { text: String },
     /// The run waits at a checkpoint, and keeps its lease. All nodes serve.
     Paused {
         /// `pause`, `hold` or `window`.
@@ -288,7 +238,6 @@ pub enum Event {
         /// In words, with what stays in force meanwhile.
         text: String,
     },
-    /// It goes on.
     Resumed {
         /// How long it has waited.
         seconds: f64,
@@ -300,14 +249,10 @@ pub enum Event {
         /// The node, where it is about one.
         #[serde(skip_serializing_if = "Option::is_none")]
         node: Option<String>,
-        /// In words.
         text: String,
     },
-    /// The run is over.
     RunFinished {
-        /// How it ended.
         outcome: Outcome,
-        /// The exit code of the program.
         exit_code: u8,
         /// What went wrong; empty when nothing did.
         text: String,
@@ -322,13 +267,11 @@ pub enum Event {
     /// Something that happens only in an upgrade.
     #[serde(untagged)]
     Upgrade {
-        /// What happened.
         #[serde(flatten)]
         event: UpgradeEvent,
         /// The node, where it is about one.
         #[serde(skip_serializing_if = "Option::is_none")]
         node: Option<String>,
-        /// In words.
         text: String,
     },
 }
@@ -350,7 +293,6 @@ pub struct Seconds {
     pub toi: f64,
     /// Changing rows.
     pub rows: f64,
-    /// Catching up.
     pub catch_up: f64,
     /// Giving nodes back.
     pub admit: f64,
@@ -377,12 +319,10 @@ pub struct Stamped {
     pub run: String,
     /// Seconds since the run began.
     pub at: f64,
-    /// The event.
     #[serde(flatten)]
     pub event: Event,
 }
 
-/// Takes a run's events.
 pub trait EventSink {
     /// One event, in order.
     fn event(&mut self, event: &Stamped);

@@ -28,7 +28,6 @@ pub(crate) struct Output {
     pub line: String,
 }
 
-/// How a command ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// With status 0.
@@ -41,14 +40,11 @@ pub(crate) enum Outcome {
     NotReached(String),
 }
 
-/// A command that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Finished {
-    /// How.
     pub outcome: Outcome,
     /// The last lines that it printed.
     pub output: Vec<Output>,
-    /// How long it took.
     pub took: Duration,
 }
 

@@ -13,7 +13,6 @@ pub(crate) struct Values<'a> {
     pub join_options: &'a str,
 }
 
-/// A template cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TemplateError {
     /// `{word}` is no placeholder.
@@ -94,7 +93,6 @@ impl Template {
         }
     }
 
-    /// Whether `{join_options}` is in it.
     pub(crate) fn takes_join_options(&self) -> bool {
         self.0.contains(&Part::JoinOptions)
     }

@@ -27,12 +27,10 @@ pub(super) fn renames_column(operation: &Operation) -> bool {
     }
 }
 
-/// Whether it is ADD PRIMARY KEY.
 pub(super) fn adds_primary_key(operation: &Operation) -> bool {
     matches!(operation, Operation::AddKey(key) if key.key_type == KeyType::Primary)
 }
 
-/// Whether it is DROP PRIMARY KEY.
 pub(super) fn drops_primary_key(operation: &Operation) -> bool {
     matches!(operation, Operation::DropPrimaryKey { .. })
 }

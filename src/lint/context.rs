@@ -36,7 +36,6 @@ impl Context {
         self.version.unwrap_or(USUAL)
     }
 
-    /// How statements are read.
     pub fn dialect(&self) -> Dialect {
         Dialect::new(self.version_or_usual())
     }

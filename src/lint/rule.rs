@@ -41,7 +41,6 @@ impl Group {
 pub struct Rule {
     /// Kebab case, stable.
     pub id: &'static str,
-    /// Its chapter.
     pub group: Group,
     /// What it reports when the settings say nothing and the rule is sure. A rule may report a milder finding where
     /// it is not.

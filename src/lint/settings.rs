@@ -40,13 +40,9 @@ pub struct PathConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
-    /// The rule is silent.
     Off,
-    /// Its findings become notes.
     Info,
-    /// Its findings become warnings.
     Warning,
-    /// Its findings become errors.
     Error,
 }
 

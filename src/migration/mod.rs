@@ -47,7 +47,6 @@ pub use other_languages::{Program, program};
 /// Which way a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
-    /// Forwards.
     Up,
     /// The way back; it runs only when somebody wants the change undone.
     Down,
@@ -74,11 +73,9 @@ pub struct Unreadable {
 pub struct MigrationFile<'a> {
     /// Its path, with `/` between its parts.
     pub path: &'a str,
-    /// Its text.
     pub text: &'a str,
     /// Where in the text a byte stood that is no character; ascending.
     pub invalid: &'a [usize],
-    /// How it is to be read.
     pub reading: &'a Reading,
 }
 

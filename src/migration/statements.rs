@@ -12,13 +12,11 @@ use crate::sql::{self, ClientCommand, Content, Dialect, LineIndex, Piece, splice
 pub struct Obstacle {
     /// Where it stands, in bytes of the file.
     pub span: Range<usize>,
-    /// Of which kind it is.
     pub cause: Cause,
     /// Why, in sentences, with what to do.
     pub why: String,
 }
 
-/// The kinds of obstacles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// A statement is mistyped, so that what it seems to do is not what was meant.

@@ -15,7 +15,6 @@ pub struct Text {
     pub name: String,
     /// What stands in it. Tenants share it.
     pub bytes: Arc<Vec<u8>>,
-    /// How it is to be read.
     pub reading: Reading,
     /// How the journal knows it, where it is a file.
     pub id: Option<FileId>,
@@ -93,7 +92,6 @@ pub enum Runs {
 pub struct Run {
     /// Its text. `None` stands at the end, where only steps are left.
     pub sql: Option<String>,
-    /// Its default database.
     pub database: Option<String>,
     /// What the session runs before it, each with its default database: variables are set, and conditions are asked again.
     pub steps: Vec<(Option<String>, String)>,

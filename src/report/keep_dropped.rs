@@ -24,7 +24,6 @@ pub fn human(kept: &[Kept], now: Timestamp, style: Style) -> String {
     page.render(style)
 }
 
-/// For programs.
 pub fn json(kept: &[Kept]) -> Value {
     let one = |one: &Kept| {
         json!({

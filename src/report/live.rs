@@ -12,7 +12,6 @@ use crate::plan::seconds;
 pub struct Screen {
     /// Its width, and whether it may be coloured.
     pub style: Style,
-    /// Its height.
     pub height: u16,
     /// Whether it shows more than ASCII.
     pub unicode: bool,

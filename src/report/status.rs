@@ -37,7 +37,6 @@ pub struct Status {
 /// What one balancer says.
 #[derive(Clone, Debug, Serialize)]
 pub struct BalancerStatus {
-    /// Its label.
     pub name: String,
     /// Why it could not be asked.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -203,7 +202,6 @@ impl Status {
     }
 }
 
-/// The answer for people.
 pub fn human(status: &Status, style: Style) -> String {
     let mut out = match &status.run {
         Ok(Some(run)) => super::run::open(run, style),
@@ -314,7 +312,6 @@ fn state(facts: &NodeFacts, style: Style) -> String {
     if facts.ready && facts.state == NodeState::Synced { style.good(&text) } else { style.warn(&text) }
 }
 
-/// The answer for programs.
 pub fn json(status: &Status) -> Value {
     let cluster = status.seen().next().map(|(_, facts)| {
         json!({

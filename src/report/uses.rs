@@ -23,7 +23,6 @@ fn way(how: Use) -> &'static str {
     }
 }
 
-/// The answer for people.
 pub fn human(answer: &Usage, style: Style) -> String {
     let mut out = String::new();
     let Usage { name, kind, objects, queries, counters, places, blind } = answer;
@@ -78,7 +77,6 @@ pub fn human(answer: &Usage, style: Style) -> String {
     out
 }
 
-/// The answer for programs.
 pub fn json(answer: &Usage) -> Value {
     fn timed<T: serde::Serialize>(value: &T, key: &str, seconds: Option<i64>) -> Value {
         let mut value = json!(value);

@@ -100,7 +100,6 @@ fn describe(out: &mut String, difference: &Difference, style: Style) {
     out.push('\n');
 }
 
-/// The answer for programs.
 pub fn json(
     comparison: &Comparison,
     missing: &[(String, String)],

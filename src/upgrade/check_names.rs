@@ -30,7 +30,6 @@ pub(crate) enum VerdictWord {
 pub struct Check {
     /// Its name, by which `--accept` takes responsibility for it.
     pub code: String,
-    /// What it found.
     #[serde(rename = "finding", with = "VerdictWord")]
     pub verdict: Verdict,
     /// Whether `--accept` may overrule it.

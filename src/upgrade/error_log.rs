@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How bad a line is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
@@ -15,11 +14,9 @@ pub enum Severity {
 /// A line that should not be there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BadLine {
-    /// How bad it is.
     pub severity: Severity,
     /// The name of the kind of trouble.
     pub name: String,
-    /// What it means.
     pub meaning: String,
     /// The line, cut at 400 characters.
     pub line: String,

@@ -160,11 +160,9 @@ fn list(versions: &[ServerVersion]) -> String {
 /// A server option that a later version does not start with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RemovedOption {
-    /// The variable's name.
     pub name: &'static str,
     /// The first version without it. Where that is not known, the first after the last one that is known to have it.
     pub removed_in: ServerVersion,
-    /// What to do about it.
     pub advice: &'static str,
 }
 

@@ -8,7 +8,6 @@ use super::{Runs, Step};
 use crate::plan::check::Verdict;
 use crate::run::Direction;
 
-/// The plan as text.
 pub(crate) fn human(plan: &UpgradePlan) -> String {
     let mut text = String::new();
     let verb = if plan.direction == Direction::Back { "Rollback" } else { "Upgrade" };

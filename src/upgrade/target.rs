@@ -31,7 +31,6 @@ pub struct Target {
 /// Whether a server runs a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Runs {
-    /// It does.
     Yes,
     /// It runs another version, or another release or package revision of this one.
     No,

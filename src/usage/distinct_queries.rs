@@ -17,12 +17,10 @@ pub struct Gathered {
 }
 
 impl Gathered {
-    /// Whether none was seen.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// Adds a query.
     pub fn add(&mut self, seen: &Seen, source: &str, dialect: Dialect) {
         let (_, form) = plain(&seen.text, dialect);
         if let Some(at) = self.by_form.get(&(seen.database.clone(), form.clone())) {

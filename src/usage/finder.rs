@@ -12,7 +12,6 @@ use crate::sql::Dialect;
 /// Something that is looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// The thing.
     pub thing: Thing,
     /// The view through which it is used, where it is not used itself.
     pub through: Option<String>,

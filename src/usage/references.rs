@@ -20,7 +20,6 @@ pub type Known = BTreeMap<TableName, BTreeSet<String>>;
 /// What a text is read with.
 #[derive(Clone, Copy, Debug)]
 pub struct Reading<'a> {
-    /// How it is written.
     pub dialect: Dialect,
     /// The default database.
     pub database: Option<&'a str>,
@@ -48,12 +47,10 @@ pub enum Thing {
 }
 
 impl Thing {
-    /// A column of a table.
     pub fn column(table: &TableName, column: &str) -> Self {
         Self::Column(lower(table), column.to_lowercase())
     }
 
-    /// An index of a table.
     pub fn key(table: &TableName, key: &str) -> Self {
         Self::Key(lower(table), key.to_lowercase())
     }
@@ -99,7 +96,6 @@ pub struct Uses {
     pub tables: BTreeSet<TableName>,
     /// The tables whose rows it changes.
     pub written: BTreeSet<(TableName, Verb)>,
-    /// Columns.
     pub columns: BTreeSet<(TableName, String)>,
     /// Columns that are meant if the table has one of that name.
     pub perhaps: BTreeSet<(TableName, String)>,

@@ -21,7 +21,6 @@ pub struct Program {
     pub parameters: String,
     /// What it runs, without the head of its CREATE statement.
     pub text: String,
-    /// How it is written.
     pub dialect: Dialect,
 }
 
@@ -93,7 +92,6 @@ impl Program {
         (self.object.kind == ObjectKind::View).then(|| results(&self.text, self.dialect))?
     }
 
-    /// What it uses.
     pub fn uses(&self, known: &Known) -> Uses {
         let database = Some(self.object.database.as_str());
         let reading = Reading { dialect: self.dialect, database, known };

@@ -43,9 +43,7 @@ pub struct Blind {
 /// What the server counts of a table or an index, whoever asks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Counter {
-    /// The node.
     pub node: String,
-    /// Rows that were read.
     pub rows_read: u64,
     /// Rows that were changed; `None` for an index.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -8,7 +8,6 @@ use super::definition::{Definition, Object, SchemaSnapshot};
 use super::repair;
 use crate::failure::Unseen;
 
-/// What a comparison of nodes found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparison {
     /// The nodes that were compared.
@@ -42,7 +41,6 @@ pub struct Difference {
     pub diff: String,
     /// The DDL that repairs it, node by node.
     pub repair: Vec<Repair>,
-    /// The object itself.
     #[serde(skip)]
     pub object: Object,
     /// Whether more than half of the nodes hold the form of the first group.
@@ -53,7 +51,6 @@ pub struct Difference {
 /// One statement for one node alone: to be run there in RSU, so that no other node repeats it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repair {
-    /// The node.
     pub node: String,
     /// The statement; advice for a person when it begins with `--`.
     pub sql: String,

@@ -16,11 +16,9 @@ use crate::sql::quote_name;
 pub enum ObjectKind {
     /// A database, with its default character set and comment.
     Database,
-    /// A sequence.
     Sequence,
     /// A table, with columns, indexes, constraints, partitions and options.
     Table,
-    /// A view.
     View,
     /// A stored function.
     Function,
@@ -30,9 +28,7 @@ pub enum ObjectKind {
     Package,
     /// A package's body.
     PackageBody,
-    /// A trigger.
     Trigger,
-    /// An event.
     Event,
     /// A user or role with its grants.
     User,
@@ -80,19 +76,16 @@ impl ObjectKind {
     }
 }
 
-/// An object's name and kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Object {
     /// The database; empty for users.
     pub database: String,
-    /// What it is.
     pub kind: ObjectKind,
     /// The name within the database; empty for the database itself.
     pub name: String,
 }
 
 impl Object {
-    /// An object of a database.
     pub fn new(kind: ObjectKind, database: impl Into<String>, name: impl Into<String>) -> Self {
         Self { database: database.into(), kind, name: name.into() }
     }
@@ -170,7 +163,6 @@ impl Definition {
 /// The schema of one node, as far as it was looked at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchemaSnapshot {
-    /// Every object.
     pub objects: BTreeMap<Object, Definition>,
 }
 

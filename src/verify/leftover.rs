@@ -9,18 +9,11 @@ use crate::sql::{TableName, quote_name};
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Leftover {
     /// A guard, or a trigger of a shadow column, a watch or a copy. These are removed first: they may write to the others.
-    Trigger {
-        /// Its database.
-        database: String,
-        /// Its name.
-        name: String,
-    },
+    Trigger { database: String, name: String },
     /// A shadow column.
     Column {
-        /// Its table.
         #[serde(flatten)]
         table: TableName,
-        /// Its name.
         name: String,
     },
     /// A table of a guard, or the copy of a table.
@@ -28,7 +21,6 @@ pub enum Leftover {
 }
 
 impl Leftover {
-    /// The statement that removes it.
     pub fn drop_statement(&self) -> String {
         match self {
             Self::Trigger { database, name } => {

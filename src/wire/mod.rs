@@ -94,7 +94,6 @@ impl Wire {
         Self { socket: Box::new(socket), buffer: Vec::new(), taken: 0 }
     }
 
-    /// Connects to a node.
     pub(crate) async fn connect(address: &Address) -> io::Result<Self> {
         match address {
             Address::Tcp { host, port } => {
@@ -146,7 +145,6 @@ impl Wire {
         }
     }
 
-    /// The next message.
     pub(crate) async fn message(&mut self) -> io::Result<Message> {
         let mut message: Option<Message> = None;
         loop {

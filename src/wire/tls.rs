@@ -68,7 +68,6 @@ impl Encryption {
         Ok(Self { connector, proven, required: tls.mode != TlsMode::Preferred, name })
     }
 
-    /// No encryption.
     pub(crate) fn none() -> Self {
         // The name is not checked.
         let name = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());

@@ -29,7 +29,6 @@ use tables::{Server, admin};
 use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
 use crate::config::Address;
 
-/// One HAProxy.
 #[derive(Clone, Debug)]
 pub(super) struct HaProxy {
     label: String,

@@ -34,7 +34,6 @@ const FOLLOWS_WITHIN: Duration = Duration::from_secs(120);
 /// How long kube-proxy may lag behind an EndpointSlice.
 const PROXY_LAG: Duration = Duration::from_secs(2);
 
-/// One StatefulSet.
 pub(super) struct Kubernetes {
     api: Api,
     name: String,

@@ -28,7 +28,6 @@ const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 /// How often it is looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// One MaxScale.
 pub(super) struct MaxScale {
     label: String,
     url: String,
@@ -110,7 +109,6 @@ enum HttpMethod {
     Patch(Value),
 }
 
-/// An answer: status and body.
 struct HttpResponse {
     status: u16,
     body: Value,

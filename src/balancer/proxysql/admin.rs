@@ -19,7 +19,6 @@ use crate::wire::{self, Encryption};
 /// A row by the names of its columns. All values are texts here, numbers too.
 pub(super) type Record = BTreeMap<String, Option<String>>;
 
-/// Where and as whom to connect.
 #[derive(Clone, Debug)]
 pub(super) struct AdminLogin {
     pub label: String,
@@ -34,7 +33,6 @@ impl AdminLogin {
         Error::new(trouble, &self.label, message)
     }
 
-    /// Opens a connection.
     pub(super) async fn connect(&self, password: Option<&SecretString>) -> Result<Admin, Error> {
         let options = OptsBuilder::default()
             .user(Some(&self.user))
@@ -84,7 +82,6 @@ pub(super) struct Admin {
 }
 
 impl Admin {
-    /// The rows of a query.
     pub(super) async fn rows(&mut self, sql: &str) -> Result<Vec<Record>, Error> {
         self.run(sql, async |conn| {
             let rows: Vec<Row> = conn.query_iter(sql).await?.collect_and_drop().await?;

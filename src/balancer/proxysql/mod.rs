@@ -54,7 +54,6 @@ const MOVED: &str = "\
     UNION SELECT writer_hostgroup FROM runtime_mysql_aws_aurora_hostgroups WHERE active=1 \
     UNION SELECT reader_hostgroup FROM runtime_mysql_aws_aurora_hostgroups WHERE active=1";
 
-/// One ProxySQL.
 pub(super) struct ProxySql {
     login: AdminLogin,
     password: Arc<Password>,

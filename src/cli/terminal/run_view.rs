@@ -29,7 +29,6 @@ pub(crate) enum RunFormat {
     Ndjson,
 }
 
-/// Prints a run's events.
 pub(crate) struct RunView {
     recorder: Recorder,
     format: RunFormat,

@@ -12,7 +12,6 @@ const STATEMENT: usize = 200;
 /// An applier that waits for so long to run a statement is held up by a session of its node. Seconds.
 const STUCK: u64 = 3;
 
-/// A thread of the server.
 pub(super) struct Thread {
     id: u64,
     user: String,
@@ -175,7 +174,6 @@ fn parse_threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec
     Ok(threads)
 }
 
-/// A metadata lock.
 pub(super) struct MetadataLock {
     thread: u64,
     mode: String,

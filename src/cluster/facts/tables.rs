@@ -29,7 +29,6 @@ const DICTIONARY: &str = "SELECT name, file_size FROM information_schema.innodb_
 /// What was seen of a node's tables.
 #[derive(Clone, Debug)]
 pub struct TablesSeen {
-    /// The tables that exist.
     pub tables: BTreeMap<TableName, TableFacts>,
     /// Whether InnoDB's dictionary could be read. Without it the sizes of files are unknown, and so are foreign keys
     /// of tables that the user may not see.

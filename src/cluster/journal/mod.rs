@@ -43,7 +43,6 @@ const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_me
 pub struct RunRow {
     /// Its id: sortable by time.
     pub id: String,
-    /// Its command.
     pub kind: RunKind,
     /// How far it has come.
     pub state: RunState,
@@ -71,7 +70,6 @@ impl RunRow {
 /// A run that begins.
 #[derive(Clone, Debug)]
 pub struct NewRun {
-    /// Its command.
     pub kind: RunKind,
     /// One line for people. No secrets.
     pub title: String,
@@ -79,7 +77,6 @@ pub struct NewRun {
     pub plan: Value,
 }
 
-/// Whether the lease was taken.
 #[derive(Clone, Debug)]
 pub enum Taken {
     /// It is this run's now, with this token.
@@ -90,7 +87,6 @@ pub enum Taken {
     Moved,
 }
 
-/// Why a write did not happen.
 #[derive(Debug)]
 pub enum WriteError {
     /// Another run holds the lease now.
@@ -152,7 +148,6 @@ impl Journal {
         Self { causal: false, ..Self::new(connector, database) }
     }
 
-    /// The cluster that it is in.
     pub(crate) fn connector(&self) -> &Connector {
         &self.connector
     }
@@ -628,7 +623,6 @@ impl Journal {
         Ok(Some((row.get("seq")?, row.get("step")?, body)))
     }
 
-    /// Ends the session.
     pub async fn close(mut self) {
         if let Some(session) = self.session.take() {
             session.close().await;

@@ -81,7 +81,6 @@ impl Session {
         &self.account
     }
 
-    /// The node's name.
     pub fn node(&self) -> &str {
         &self.node
     }
@@ -115,9 +114,6 @@ impl Session {
     }
 
     /// The rows of one query, within the time limit for queries.
-    ///
-    /// # Errors
-    /// See [`ClusterError`].
     pub async fn query(&mut self, sql: &str) -> Result<Rows, ClusterError> {
         Ok(self.query_all(sql).await?.into_iter().next().unwrap_or_default())
     }
@@ -141,9 +137,6 @@ impl Session {
     }
 
     /// As [`Session::query_all`], within a time limit of its own.
-    ///
-    /// # Errors
-    /// As there.
     pub(crate) async fn query_all_within(&mut self, sql: &str, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
         self.read(sql, None, limit).await
     }

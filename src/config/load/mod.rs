@@ -31,9 +31,6 @@ impl Settings {
     }
 
     /// As [`Settings::load`], with the environment and the presence of a file given.
-    ///
-    /// # Errors
-    /// As there.
     pub fn load_from(
         config: Option<&Path>,
         args: &ConnectionArgs,

@@ -40,7 +40,6 @@ pub enum By {
 /// One statement that runs.
 #[derive(Debug)]
 pub(crate) struct Executed<'a> {
-    /// Its text.
     pub(crate) text: &'a str,
     /// Where it begins in the file.
     pub(crate) offset: usize,
@@ -48,9 +47,7 @@ pub(crate) struct Executed<'a> {
     pub(crate) place: Option<Range<usize>>,
     /// How it comes to run.
     pub(crate) by: By,
-    /// The default database.
     pub(crate) database: Option<Arc<str>>,
-    /// How it is read.
     pub(crate) dialect: Dialect,
     /// The file ended within it.
     pub(crate) unfinished: bool,

@@ -37,11 +37,8 @@ pub struct Unit<'a> {
     pub sql: &'a str,
     /// What it says.
     pub ast: Statement,
-    /// How it is read.
     pub dialect: Dialect,
-    /// The default database.
     pub database: Option<Arc<str>>,
-    /// Up or down.
     pub direction: Direction,
     /// The file ended within it.
     pub unfinished: bool,

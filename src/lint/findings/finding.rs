@@ -100,7 +100,6 @@ pub struct Elsewhere {
 /// One rule's word on one place of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Finding {
-    /// The rule's id.
     pub rule: &'static str,
     /// The rule's default severity, or what the settings made of it.
     pub severity: Severity,

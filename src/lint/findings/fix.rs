@@ -7,7 +7,6 @@ use crate::sql::spliced;
 /// What became of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fixed {
-    /// The new text.
     pub text: String,
     /// How many findings were rewritten.
     pub edits: usize,

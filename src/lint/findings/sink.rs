@@ -38,7 +38,6 @@ impl Sink {
 pub struct FindingBuilder<'a>(&'a mut Finding);
 
 impl FindingBuilder<'_> {
-    /// What to do.
     pub fn help(self, help: impl Into<String>) -> Self {
         self.0.help = Some(help.into());
         self

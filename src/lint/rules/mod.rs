@@ -123,7 +123,6 @@ pub static RULES: &[&Rule] = &[
     &unused_ignore::RULE,
 ];
 
-/// The rule of that id.
 pub fn find(id: &str) -> Option<&'static Rule> {
     RULES.iter().copied().find(|rule| rule.id == id)
 }

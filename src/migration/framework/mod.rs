@@ -24,17 +24,12 @@ pub enum Framework {
     Plain,
     /// Comments say "up" and "down": rambler, node-pg-migrate, shmig, and people.
     Comments,
-    /// Flyway.
     Flyway,
     /// Liquibase's formatted SQL.
     Liquibase,
-    /// dbmate.
     Dbmate,
-    /// goose.
     Goose,
-    /// sql-migrate.
     SqlMigrate,
-    /// micrate.
     Micrate,
     /// MyBatis Migrations, and dbdeploy.
     MyBatis,
@@ -42,11 +37,8 @@ pub enum Framework {
     Play,
     /// golang-migrate, sqlx and Migratus.
     GolangMigrate,
-    /// diesel.
     Diesel,
-    /// postgrator.
     Postgrator,
-    /// sqitch.
     Sqitch,
 }
 

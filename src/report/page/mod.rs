@@ -28,9 +28,7 @@ const STYLE: &str = include_str!("style.css");
 /// What the journal knows of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Story {
-    /// Its id.
     pub run: String,
-    /// Its command.
     pub kind: RunKind,
     /// How far it has come.
     pub state: RunState,
@@ -77,7 +75,6 @@ struct Facts<'a> {
     to: f64,
 }
 
-/// The page.
 pub fn page(story: &Story) -> String {
     let facts = Facts::of(story);
     let word = verdict(story);

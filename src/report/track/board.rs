@@ -19,7 +19,6 @@ const WARNINGS: usize = 20;
 /// One node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// Its name.
     pub node: String,
     /// What it is at.
     pub stage: Stage,
@@ -42,12 +41,10 @@ pub struct Row {
     pub measured: bool,
 }
 
-/// How a run ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct End {
     /// The word for it.
     pub outcome: String,
-    /// The exit code of the program.
     pub exit_code: u8,
     /// What went wrong; empty when nothing did.
     pub text: String,
@@ -91,7 +88,6 @@ pub struct Board {
     /// What a person should know when it is over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Note>,
-    /// How it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<End>,
     /// How long each node's statements took, for those whose turn comes later.
@@ -346,7 +342,6 @@ impl Board {
         }
     }
 
-    /// The run is over.
     pub fn finish(&mut self, outcome: &str, exit_code: u8, text: &str) {
         self.end = Some(End { outcome: outcome.to_owned(), exit_code, text: text.to_owned() });
         self.doing.clear();

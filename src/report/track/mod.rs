@@ -61,7 +61,6 @@ impl Stage {
         matches!(self, Self::Serving | Self::Copying | Self::Settling)
     }
 
-    /// In words.
     pub const fn words(self) -> &'static str {
         match self {
             Self::Serving => "in service",

@@ -26,7 +26,6 @@ pub enum Step {
     Install,
     /// The configuration is adapted and checked.
     Configure,
-    /// The server starts.
     Start,
     /// The node has what it had missed and belongs to the cluster again.
     Join,
@@ -94,7 +93,6 @@ impl Step {
     }
 }
 
-/// How a step ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "result")]
 pub(crate) enum StepResult {
@@ -105,7 +103,6 @@ pub(crate) enum StepResult {
         /// How long it took.
         seconds_milli: u64,
     },
-    /// It did not succeed.
     Failed {
         /// What happened, in full sentences.
         reason: String,
@@ -132,31 +129,15 @@ pub(crate) enum Observed {
 #[serde(rename_all = "snake_case", tag = "entry")]
 pub(crate) enum Entry {
     /// A step is about to begin.
-    Intent {
-        /// On this node.
-        node: String,
-        /// This step.
-        step: Step,
-    },
+    Intent { node: String, step: Step },
     /// A step has ended.
-    Outcome {
-        /// On this node.
-        node: String,
-        /// This step.
-        step: Step,
-        /// Like this.
-        result: StepResult,
-    },
+    Outcome { node: String, step: Step, result: StepResult },
     /// A node whose server still runs as before is about to be put back into service.
-    PutBackIntent {
-        /// This node.
-        node: String,
-    },
+    PutBackIntent { node: String },
     /// The watch over the whole cluster is about to begin.
     WatchIntent,
     /// Something about a node that a later process must know, such as what its load balancers said before the drain.
     Note {
-        /// The node.
         node: String,
         /// What it is.
         key: String,
@@ -165,7 +146,6 @@ pub(crate) enum Entry {
     },
 }
 
-/// What has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     /// The entry is durable in the journal.
@@ -183,28 +163,22 @@ pub(crate) enum Effect {
     Record(Entry),
     /// Carry out this step on this node.
     Perform {
-        /// The node.
         node: String,
-        /// The step.
         step: Step,
     },
     /// Put this node, which serves as before, back into the load balancers.
     PutBack {
-        /// The node.
         node: String,
     },
     /// Ask whether to go on with this node.
     Ask {
-        /// The node.
         node: String,
     },
     /// Watch the whole cluster for the configured time.
     Watch,
-    /// The run is over.
     Finish(Ending),
 }
 
-/// How a run ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     /// Every node runs the target, in service.
@@ -213,7 +187,6 @@ pub(crate) enum Ending {
     StoppedInService {
         /// Whether any node was upgraded by then.
         changed: bool,
-        /// Why.
         reason: String,
     },
     /// Stopped; one node is out of service, the others are in service.
@@ -222,7 +195,6 @@ pub(crate) enum Ending {
         node: String,
         /// The step that it stands before.
         step: Step,
-        /// Why.
         reason: String,
     },
 }
@@ -251,7 +223,6 @@ enum Phase {
 /// A node on which something is to be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Turn {
-    /// The node.
     pub node: String,
     /// Where it begins: `Check` when it is still to be upgraded, `Join` when it runs the target already, `Stop` when
     /// an earlier run left it without a server that answers.
@@ -260,7 +231,6 @@ pub struct Turn {
     pub open: bool,
 }
 
-/// The run.
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
     nodes: Vec<Turn>,

@@ -22,7 +22,6 @@ pub struct UpgradePlan {
     /// The nodes in the order in which they are taken: those that are half-way first, then those that any balancer can let
     /// go of, the writer last.
     pub nodes: Vec<NodePlan>,
-    /// What was checked.
     pub checks: Vec<Check>,
     /// Whether there will be a way back, in a sentence.
     pub way_back: String,
@@ -43,7 +42,6 @@ pub struct UpgradePlan {
 /// What will be done to one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodePlan {
-    /// The node.
     pub name: String,
     /// The server's version now; `None` when it does not answer.
     pub version: Option<String>,
@@ -127,7 +125,6 @@ impl UpgradePlan {
     }
 }
 
-/// Makes the plan.
 pub(crate) fn make(
     nodes: &[NodeObservation],
     around: &Surroundings,

@@ -27,7 +27,6 @@ pub enum Position {
     Start,
     /// Up to and with this key.
     After {
-        /// The key.
         key: Vec<String>,
         /// The columns and the index that it was read by.
         order: String,
@@ -114,7 +113,6 @@ impl RowDifference {
 /// What is known of one table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableRows {
-    /// The table.
     pub table: TableName,
     /// Its engine, where Galera does not replicate that.
     pub not_replicated: Option<String>,
@@ -141,7 +139,6 @@ impl TableRows {
         Self { table, not_replicated, position, rows: 0, expected: 0, differences, more: false, no_statements, unknown }
     }
 
-    /// The answer for it.
     pub fn verdict(&self) -> RowVerdict {
         if !self.differences.is_empty() {
             RowVerdict::Different

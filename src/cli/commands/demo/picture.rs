@@ -43,7 +43,6 @@ pub(super) struct Chart {
     pub(super) writes_per_100ms: Vec<u32>,
 }
 
-/// How things are drawn.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pen {
     pub(super) style: Style,

@@ -30,7 +30,6 @@ impl How {
     }
 }
 
-/// One line of the table.
 #[derive(Clone, Debug)]
 pub(super) struct SummaryRow {
     pub(super) what: String,

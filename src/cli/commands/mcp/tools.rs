@@ -59,7 +59,6 @@ const FRAMEWORK: Argument = optional(
 );
 const SERVER_VERSION: &str = "The version of the servers, such as 10.11.19.";
 
-/// All tools.
 pub(super) const TOOLS: &[Tool] = &[
     Tool {
         name: "lint",

@@ -17,7 +17,6 @@ const OTHER_ADDRESS: [&str; 9] = [
     "unix_socket",
 ];
 
-/// Where the command finds the endpoint.
 pub(super) struct EndpointAddress {
     pub(super) host: String,
     pub(super) port: String,
