@@ -129,7 +129,7 @@ impl Command {
         Ok(View { balancer: self.label.clone(), kind: "command", nodes, monitors: Vec::new(), last: Vec::new(), notes })
     }
 
-    /// Gives the order and reads it back.
+    /// Runs the script's `action` and reads the node's state back.
     async fn set(&self, node: &str, action: &str, wanted: impl Fn(Standing) -> bool) -> Result<(), Error> {
         self.run(action, node).await?;
         let now = self.state(node).await?.state;

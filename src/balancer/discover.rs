@@ -77,9 +77,9 @@ fn is_local(host: &str) -> bool {
 enum Greeting {
     /// A server of MySQL's protocol greets whoever comes: on 6032 that is ProxySQL's admin interface.
     Mysql,
-    /// It speaks HTTP, and wants a login or knows MaxScale's first page.
+    /// The peer speaks HTTP, and wants a login or knows MaxScale's first page.
     Rest,
-    /// It waits for a command.
+    /// The peer sends no greeting and waits for a command.
     Silent,
 }
 

@@ -26,7 +26,7 @@ pub trait Clients: Send {
         Box::pin(async { Ok(0) })
     }
 
-    /// Closes these connections, whatever they do. Returns how many.
+    /// Closes these connections, busy or not. Returns how many.
     fn close_all<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize>;
 }
 
@@ -37,7 +37,7 @@ pub struct Emptied {
     pub took: Duration,
     /// Idle connections that were closed.
     pub closed_idle: usize,
-    /// Connections that were closed whatever they did.
+    /// Connections that were closed, busy or not.
     pub closed_busy: usize,
     /// Drains that a balancer had lost on the way and that were set again, one sentence each.
     pub repaired: Vec<String>,

@@ -13,9 +13,9 @@ pub enum Trouble {
     Unreachable,
     /// The balancer answers, but it does not let us in, or not far enough.
     Forbidden,
-    /// It could be done, but it must not be done now.
+    /// The request is possible, but must not be carried out now.
     Refused,
-    /// It was asked, it did not object, and reading it back shows something else.
+    /// The balancer accepted the command, but its state, read back, shows something else.
     NotObeyed,
     /// The drain holds, and connections did not leave the node in time.
     Stayed,

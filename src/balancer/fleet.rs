@@ -11,7 +11,7 @@ use super::{Balancer, Error, Hazards, Kept, Pending, SavedState, Traffic, Troubl
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
-/// How often it is asked.
+/// The interval at which a balancer is polled while it takes a node back or is out of reach.
 const BACK_EVERY: Duration = Duration::from_millis(250);
 
 /// How long a balancer that is being reloaded or restarted may be out of reach: at the beginning of a run and in its middle.
@@ -247,7 +247,7 @@ impl Fleet {
         Ok(each.into_iter().reduce(Traffic::and).unwrap_or_default())
     }
 
-    /// The same in the middle of a run: a balancer that is being restarted is asked again for a while.
+    /// As [`Fleet::traffic`], in the middle of a run: a balancer that is being restarted is asked again for a while.
     pub(crate) async fn traffic_patiently(&self) -> Result<Traffic, Error> {
         patiently(|| Box::pin(self.traffic())).await
     }

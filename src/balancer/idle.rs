@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::Watch;
 use crate::plan::{AfterDrainTimeout, Policy};
 
-/// How often both ends must show nothing, one look after the other.
+/// How many polls in a row must show no client at both ends.
 const LOOKS: u32 = 3;
 /// The time between two looks.
 pub(super) const EVERY: Duration = Duration::from_millis(200);
@@ -49,9 +49,10 @@ pub struct Client {
     pub command: String,
     /// The id of its last statement: as long as it is the same, the connection has run nothing new.
     pub query_id: u64,
-    /// How long it has been in this state.
+    /// How long the connection has been in this state.
     pub since: Duration,
-    /// Its account can write nothing, or the policy ignores it. It is a client only if it came through a balancer.
+    /// The connection's account can write nothing, or the policy ignores it. It counts as a client only if it came through a
+    /// balancer.
     pub bystander: bool,
 }
 
@@ -64,7 +65,7 @@ pub struct Rules {
     pub unused: Option<Duration>,
     /// Connections that are in use are closed too, between two transactions.
     pub moves_pools: bool,
-    /// What happens with those that did not leave.
+    /// What happens to connections that remain after `timeout`.
     pub then: AfterDrainTimeout,
 }
 
@@ -89,7 +90,7 @@ pub enum Next {
     CloseIdle(Vec<Client>),
     /// Close those of these connections that go from one short transaction to the next, then look again.
     CloseBusy(Vec<Client>),
-    /// Close these connections, whatever they do, then look again.
+    /// Close these connections, busy or not, then look again.
     CloseAll(Vec<Client>),
     /// Let the balancers end the sessions that they still count: none of them has a connection on the node any more.
     EndLeftovers,
@@ -170,7 +171,7 @@ impl Proof {
         }
     }
 
-    /// Those of the connections that must leave.
+    /// The connections that must leave the node.
     pub(super) fn waited_for(&self, all: &[Client]) -> Vec<Client> {
         all.iter().filter(|client| !(client.bystander && self.bystanders_are_direct)).cloned().collect()
     }

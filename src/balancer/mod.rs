@@ -45,15 +45,15 @@ type Addresses = BTreeMap<String, Vec<String>>;
 pub struct Recognised {
     /// `haproxy`, `proxysql`, `maxscale`, `kubernetes`.
     pub kind: &'static str,
-    /// Where it takes commands.
+    /// The address at which the balancer takes commands.
     pub address: String,
     /// The backends in which the nodes stand.
     pub backends: Vec<String>,
-    /// Its names for the nodes.
+    /// The balancer's names for the nodes.
     pub servers: BTreeMap<String, String>,
-    /// It says nothing of the nodes before somebody logs in.
+    /// The balancer shows nothing about the nodes without a login.
     pub needs_login: bool,
-    /// Servers beside the nodes that are none of them: `backend/server (address)`.
+    /// Servers listed beside the nodes that are not nodes: `backend/server (address)`.
     pub strangers: Vec<String>,
 }
 
@@ -66,17 +66,17 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send +
 /// `admit`.
 /// `drain` and `admit` may be repeated at any time with the same [`Saved`]: they end in the same state.
 pub trait Balancer: Send + Sync {
-    /// What messages call it: `haproxy unix:/run/haproxy/admin.sock`, or its name in the configuration.
+    /// What messages call the balancer: `haproxy unix:/run/haproxy/admin.sock`, or its name in the configuration.
     fn label(&self) -> &str;
 
-    /// Whether it can be used: it answers, it lets us change things, and it knows every name of the configuration.
+    /// Whether the balancer can be used: it answers, it lets us change things, and it knows every name of the configuration.
     /// Changes nothing.
     fn check(&self) -> Pending<'_, View>;
 
-    /// What it says now. Changes nothing.
+    /// The balancer's current state. Changes nothing.
     fn observe(&self) -> Pending<'_, View>;
 
-    /// Where its clients are; `None` when it cannot tell. Changes nothing.
+    /// Where the balancer's clients are; `None` when it cannot tell. Changes nothing.
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {
         Box::pin(async { Ok(None) })
     }
@@ -165,7 +165,7 @@ pub struct Hazards {
 /// Something that would end a node in mid-DDL, or fight its drain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hazard {
-    /// What it is.
+    /// What was observed.
     pub saw: String,
     pub advice: &'static str,
 }
@@ -173,11 +173,11 @@ pub struct Hazard {
 /// Queries that a balancer has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// Those that were asked for.
+    /// The queries that were asked for.
     pub seen: Vec<Seen>,
-    /// How many it keeps in all.
+    /// How many queries the balancer keeps in all.
     pub queries: u64,
-    /// How far back they reach, in seconds since 1970.
+    /// How far back the kept queries reach, in seconds since 1970.
     pub since: Option<i64>,
 }
 

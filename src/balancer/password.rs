@@ -18,7 +18,7 @@ impl Password {
         Self { source, value: OnceCell::new() }
     }
 
-    /// That of `who` for the balancer `label`; `None` when there is none.
+    /// The password of `who` for the balancer `label`; `None` when there is none.
     pub(super) async fn get(&self, label: &str, who: &str) -> Result<Option<SecretString>, Error> {
         let fetch = || async {
             let (source, who) = (self.source.clone(), format!("{who} at {label}"));

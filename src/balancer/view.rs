@@ -11,14 +11,14 @@ use crate::plan::Failover;
 pub struct Traffic {
     /// By node: the connections that it holds there, idle ones included. `None` where it cannot count.
     pub connections: Option<BTreeMap<String, u64>>,
-    /// How it chooses the writer, where it sends writes to one node.
+    /// How the balancer chooses the writer, if it sends writes to one node.
     pub failover: Option<Failover>,
-    /// It ends its connections with a drained node itself, whatever its clients do.
+    /// The balancer ends its connections with a drained node itself, whatever its clients do.
     pub moves_sessions: bool,
 }
 
 impl Traffic {
-    /// That of two balancers together.
+    /// The combined traffic of two balancers.
     #[must_use]
     pub(super) fn and(self, other: Self) -> Self {
         let connections = self.connections.zip(other.connections).map(|(mut sum, more)| {
@@ -52,9 +52,9 @@ impl Traffic {
 pub struct View {
     /// The balancer, by its label in messages.
     pub balancer: String,
-    /// Its kind, as in the configuration.
+    /// The balancer's kind, as in the configuration.
     pub kind: &'static str,
-    /// One entry for each node of the configuration that stands behind it.
+    /// One entry for each configured node behind this balancer.
     pub nodes: Vec<NodeView>,
     /// Users of the balancer's own health checks: their connections to a node are not clients.
     pub monitors: Vec<String>,
@@ -65,7 +65,7 @@ pub struct View {
 }
 
 impl View {
-    /// What it says about `node`, if the node stands behind this balancer.
+    /// The balancer's view of `node`, if the node is behind this balancer.
     pub fn node(&self, node: &str) -> Option<&NodeView> {
         self.nodes.iter().find(|view| view.node == node)
     }
@@ -110,11 +110,11 @@ impl NodeView {
 /// One place of a node in a balancer: a server in a backend, a row in a host group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Place {
-    /// Its name, as the balancer's own tools call it: `galera/n1`.
+    /// The name that the balancer's own tools use: `galera/n1`.
     pub name: String,
-    /// What that means for new sessions.
+    /// Whether new sessions go to this place.
     pub standing: Standing,
-    /// The balancer's own word for it: `UP`, `DRAIN`, `OFFLINE_SOFT`, `Master, Running`.
+    /// The balancer's own word for the state: `UP`, `DRAIN`, `OFFLINE_SOFT`, `Master, Running`.
     pub status: String,
     /// The weight, where the balancer has weights.
     pub weight: Option<u64>,
@@ -128,15 +128,15 @@ pub struct Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Standing {
-    /// New sessions go there.
+    /// New sessions go to the node.
     Serving,
     /// Healthy, and new sessions go there only when the others cannot take them.
     Backup,
-    /// No new sessions; those that are there may stay.
+    /// No new sessions; existing sessions may stay.
     Draining,
     /// Taken out by an administrator.
     Maintenance,
-    /// A health check says that it is down.
+    /// A health check says that the node is down.
     Down,
     /// The balancer does not say.
     Unknown,

@@ -54,7 +54,7 @@ impl Connector {
         Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only, progress: None, pool: Pool::default() })
     }
 
-    /// The same, where somebody watches.
+    /// This connector, reporting to `progress`.
     pub(crate) fn showing(self, progress: impl Progress + 'static) -> Self {
         Self { progress: Some(Arc::new(progress)), ..self }
     }
@@ -121,7 +121,7 @@ impl Connector {
         self.session_with(node, "").await
     }
 
-    /// The same, with further statements that set it up.
+    /// As [`Connector::session`], with further statements that set the session up.
     async fn session_with(&self, node: &Node, more: &str) -> Result<Session, ClusterError> {
         let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
         let mut session = Session::new(login.open().await?, login);

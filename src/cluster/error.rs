@@ -87,7 +87,7 @@ impl ClusterError {
         }
     }
 
-    /// The same with the SQL state.
+    /// The server's error number and SQL state.
     pub fn number(&self) -> Option<(u16, String)> {
         match self {
             Self::Server { code, sqlstate, .. } => Some((*code, sqlstate.clone())),
@@ -148,7 +148,7 @@ impl ClusterError {
         }
     }
 
-    /// What to look at.
+    /// What the user should check.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Connect { reason, .. } => reason.hint(),
@@ -200,7 +200,7 @@ impl ConnectReason {
         }
     }
 
-    /// What to look at.
+    /// What the user should check.
     pub fn hint(self) -> Option<&'static str> {
         Some(match self {
             Self::Refused => "Is the server running, and is the address right?",

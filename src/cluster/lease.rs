@@ -30,13 +30,13 @@ pub struct Holder {
     /// Random for each acquisition, so that no other, even by the same process, is mistaken for this one.
     #[serde(default)]
     pub taking: String,
-    /// It heeds [`Requests`]. Earlier versions do not.
+    /// The holder acts on [`Requests`]. Earlier versions do not.
     #[serde(default)]
     pub takes_requests: bool,
 }
 
 impl Holder {
-    /// This process, for one taking.
+    /// This process, for one acquisition of the lease.
     pub fn this() -> Self {
         let pid = std::process::id();
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
@@ -49,7 +49,7 @@ impl Holder {
         Self { user, host, pid, place: place_of(pid).unwrap_or_default(), taking, takes_requests: true }
     }
 
-    /// Whether it is certain that the process is no more: it belongs to this boot and this name space, and is gone.
+    /// Whether the process has certainly ended: it belongs to this boot and this name space, and is gone.
     pub(crate) fn is_gone(&self) -> bool {
         let Some(here) = surroundings() else { return false };
         let Some(started) = self.place.strip_prefix(&here).and_then(|rest| rest.strip_prefix(' ')) else {
@@ -90,17 +90,17 @@ fn start_of(pid: u32) -> Option<String> {
 /// The lease as it stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseRow {
-    /// Raised by every taking.
+    /// Raised by every acquisition of the lease.
     pub token: u64,
-    /// Moved by the holder.
+    /// The heartbeat counter, which the holder raises.
     pub beat: u64,
-    /// The run that holds it; `None` when it is free.
+    /// The run that holds the lease; `None` when it is free.
     pub run: Option<String>,
-    /// The process that holds it.
+    /// The process that holds the lease.
     pub holder: Option<Holder>,
-    /// What is asked of that process.
+    /// What is asked of the holder.
     pub requests: Requests,
-    /// Why that process waits, where it does.
+    /// Why the holder waits, if it does.
     pub waits: Option<Wait>,
 }
 
@@ -113,7 +113,7 @@ struct Beside {
 }
 
 impl LeaseRow {
-    /// The query for it.
+    /// The query that reads the lease row.
     pub(super) fn query(database: &str) -> String {
         format!("SELECT token, beat, run, holder FROM {database}.lease WHERE name = 'cluster'")
     }

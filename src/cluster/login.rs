@@ -21,7 +21,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(2);
 pub(super) struct Credentials {
     pub(super) user: String,
     pub(super) password: Option<SecretString>,
-    /// Where both come from, for messages.
+    /// Where user and password come from, for messages.
     pub(super) origin: String,
     pub(super) tls: Tls,
 }
@@ -133,7 +133,7 @@ fn connect_error(node: &Node, error: Error, origin: &str) -> ClusterError {
     ClusterError::Connect { node: node.name.clone(), address: node.address.to_string(), reason, message }
 }
 
-/// Whether it was the encryption that did not come about.
+/// Whether the error is a failure to set up TLS.
 fn is_tls(error: &Error) -> bool {
     matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer))
         || network_reason(error) == ConnectReason::Tls

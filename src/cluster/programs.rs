@@ -7,12 +7,12 @@ use crate::sql::Dialect;
 use crate::usage::Program;
 use crate::verify::{Object, ObjectKind, SYSTEM_DATABASES};
 
-/// What was seen of them.
+/// The views, triggers, routines and events that were found.
 #[derive(Clone, Debug, Default)]
 pub struct Programs {
-    /// Those whose text is known.
+    /// The programs whose text is known.
     pub all: Vec<Program>,
-    /// Those that are hidden, and the privilege that would show them.
+    /// The programs that are hidden, and the privilege that would show them.
     pub hidden: Vec<Unseen>,
 }
 

@@ -100,7 +100,7 @@ impl Column for &str {
 
 /// What a value can be read as.
 pub trait FromValue: Sized {
-    /// Reads it; `None` when it is something else.
+    /// Converts the value; `None` when it is of another type.
     fn from_value(value: &Value) -> Option<Self>;
 }
 

@@ -38,11 +38,11 @@ pub struct BackendConnection {
 /// An answer that was read to its end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reply {
-    /// Its packets, counted from 1 on.
+    /// The packets, with sequence numbers from 1 on.
     pub(super) bytes: Vec<u8>,
     /// Where its last packet has the state of the session.
     pub(super) status_at: Option<usize>,
-    /// The error that it ends with.
+    /// The error that the reply ends with.
     pub error: Option<ServerError>,
 }
 
@@ -106,7 +106,7 @@ impl BackendConnection {
     /// # Errors
     /// When the connection breaks.
     pub async fn read(&mut self, sql: &str, queries: &[&str]) -> io::Result<Result<Vec<Texts>, Reply>> {
-        /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: it was read, and is not kept.
+        /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: the statement was parsed, but is not kept.
         const NOT_KEPT: [u16; 2] = [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
         let mut commands: Vec<(Vec<u8>, Kind)> = queries.iter().map(|sql| (query(sql), Kind::Results)).collect();
         commands.push(([&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared));
@@ -199,7 +199,7 @@ impl Reply {
         Self::of(&[0, 0, 0, 0, 0, 0, 0], Some(3), None)
     }
 
-    /// The same after so many rows were changed.
+    /// An OK with a count of changed rows and an insert id.
     fn changed(rows: u64, id: u64) -> Self {
         let mut payload = vec![0];
         for number in [rows, id] {
@@ -226,14 +226,14 @@ impl Reply {
         }
     }
 
-    /// Takes back what it says of the session.
+    /// Clears a session status flag in the reply.
     pub(super) fn remove_status(&mut self, flag: u16) {
         if let Some(place) = self.status_at.and_then(|at| self.bytes.get_mut(at..at + 2)) {
             place.iter_mut().zip(flag.to_le_bytes()).for_each(|(byte, flag)| *byte &= !flag);
         }
     }
 
-    /// Its packets, counted from `number` on, which is then that of the next one.
+    /// The packets, with sequence numbers from `number` on. Advances `number` past the last packet.
     pub(super) fn counted_from(mut self, number: &mut u8) -> Vec<u8> {
         let mut at = 0;
         while let Some((length, _)) = self.bytes.get(at..).and_then(read_head) {

@@ -12,29 +12,29 @@ use crate::wire::Message;
 pub(super) enum Intent {
     /// Nothing that concerns the endpoint.
     Other,
-    /// It sets variables, perhaps the way in which texts are read.
+    /// The statement sets variables, perhaps ones that change how SQL is parsed.
     Set,
-    /// It writes rows, or may.
+    /// The statement writes rows, or may.
     Rows,
-    /// The same, in a statement that any session could run. It names these tables.
+    /// A row change that any session could run, with the tables that it names.
     Bulk(Vec<Name>),
-    /// It calls a procedure, which may write rows.
+    /// The statement calls a procedure, which may write rows.
     Call,
-    /// It takes back what the transaction has written.
+    /// The statement rolls the transaction back.
     Rollback,
-    /// It takes back a part of that, or may.
+    /// The statement rolls back a part of the transaction, or may.
     PartialRollback,
     Commit,
-    /// It sets the default database.
+    /// The statement sets the default database.
     Use,
-    /// It makes or drops a temporary table.
+    /// The statement creates or drops a temporary table.
     Temporary,
-    /// It sets a savepoint.
+    /// The statement sets a savepoint.
     Savepoint,
-    /// It locks tables, until it gives them back or begins a transaction.
+    /// The statement locks tables, until the session unlocks them or begins a transaction.
     Lock,
     Unlock,
-    /// It changes definitions, unless all these tables are temporary ones. Without names it does in any case.
+    /// A schema change, unless all these tables are temporary. With no names it is always a schema change.
     Change(Vec<ObjectName>),
     /// PREPARE name FROM text: what comes after FROM.
     Prepare {
@@ -134,9 +134,9 @@ pub(super) struct PreparedText {
 /// Texts that were prepared, and wait to be run.
 #[derive(Debug, Default)]
 pub(super) struct Prepared {
-    /// By the node's number.
+    /// By the statement id that the node assigned.
     by_number: BTreeMap<u32, PreparedText>,
-    /// By the name that PREPARE gave them.
+    /// By the name given in PREPARE.
     by_name: BTreeMap<String, PreparedText>,
     last: Option<u32>,
     /// The types of the parameters, by the node's number. Their count is half the length.
@@ -153,7 +153,7 @@ impl Prepared {
         self.by_number.insert(number, text);
     }
 
-    /// A PREPARE has failed: there is no last one.
+    /// A PREPARE has failed, so there is no last prepared statement.
     pub(super) fn forget_last(&mut self) {
         self.last = None;
     }

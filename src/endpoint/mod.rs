@@ -64,9 +64,9 @@ pub(crate) fn digest(sql: &str, dialect: Dialect, values: &[u8]) -> String {
 pub struct Seen {
     /// A client has logged in.
     pub any_client: bool,
-    /// Their default databases.
+    /// The clients' default databases.
     pub databases: BTreeSet<String>,
-    /// One has run a procedure or a block, whose statements are not seen.
+    /// A client has run a procedure or a block, whose statements are not seen.
     pub any_call: bool,
 }
 
@@ -80,12 +80,12 @@ pub struct Lock {
 
 /// A change that a client waits for.
 pub struct Change {
-    /// It changes rows, and could do so in parts.
+    /// The statement changes rows, and could run in chunks.
     pub of_rows: bool,
     /// The row changes of the open transaction, which the change commits.
     pub writes: Vec<Write>,
     pub sql: String,
-    /// How the session reads it.
+    /// The dialect in which the session parses the statement.
     pub dialect: Dialect,
     /// The client's session, which does nothing else meanwhile.
     pub backend: Arc<tokio::sync::Mutex<BackendConnection>>,
@@ -184,9 +184,9 @@ impl Drop for Registration {
     }
 }
 
-/// The endpoint, as whoever runs it has it.
+/// The owner's handle on the endpoint.
 pub struct Endpoint {
-    /// Where it listens.
+    /// The address on which the endpoint listens.
     pub address: SocketAddr,
     /// What the clients ask.
     pub requests: mpsc::UnboundedReceiver<Request>,

@@ -19,9 +19,9 @@ pub struct Write {
     pub digest: Option<String>,
     /// The row count of its answer.
     pub rows: u64,
-    /// The first AUTO_INCREMENT value that it made, or 0.
+    /// The first AUTO_INCREMENT value that the statement generated, or 0.
     pub id: u64,
-    /// Its text, for a dry run. Values never reach the journal.
+    /// The statement's text, for a dry run. Values never reach the journal.
     #[serde(skip)]
     pub sql: Option<String>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Completed {
     pub(crate) write: Option<Write>,
     /// A write shows nothing of the statements before this place.
     pub(crate) notes_from: usize,
-    /// It was rolled back: it runs again, and the statements after it do not.
+    /// The statement was rolled back: it runs again, and the statements after it do not.
     pub(crate) undone: bool,
 }
 
@@ -48,13 +48,13 @@ pub(crate) fn run_again(completed: &mut [Completed], tables: &[String]) {
 /// What to do with a statement. The number is the place of its earlier self.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It is new.
+    /// The statement is new.
     New,
-    /// It has run, and gets its answer without running again.
+    /// The statement has run, and gets its answer without running again.
     Done(usize),
-    /// It has run, and may be meant anew. It counts as done where the server would refuse it now.
+    /// The statement has run, but may be meant as a new one. It counts as done if the server would refuse it now.
     DoneIfRefused(usize),
-    /// It has run, and was rolled back.
+    /// The statement has run, and was rolled back.
     Undone(usize),
 }
 
@@ -62,15 +62,15 @@ pub(crate) enum Verdict {
 #[derive(Debug, Default)]
 struct Sequence {
     completed: Vec<Completed>,
-    /// The places of those that were sent again.
+    /// The positions of the completed statements that were sent again.
     passed: BTreeSet<usize>,
-    /// The place after the last of these.
+    /// The position after the last one in `passed`.
     at: usize,
     /// What the tool had read before its first schema change. Its version table is among them.
     state_tables: Option<BTreeSet<String>>,
     /// A schema change has shown that the tool repeats itself.
     is_repeating: bool,
-    /// One of them has run again, so the tables are no longer as the others left them.
+    /// A completed statement has run again, so the tables are no longer as the other completed statements left them.
     has_diverged: bool,
 }
 

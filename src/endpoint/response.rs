@@ -58,12 +58,12 @@ const ERROR: u8 = 0xFF;
 enum Expected {
     /// The first packet of a result.
     Head,
-    /// So many packets, whatever they hold; the last one with or without rows after it.
+    /// A fixed number of packets, whatever they hold; `rows` says whether rows follow the last one.
     Count {
         left: u64,
         rows: bool,
     },
-    /// Packets up to one that ends them.
+    /// Row packets, up to the terminating packet.
     Rows,
     /// The columns of a table.
     Fields,
@@ -80,7 +80,7 @@ pub(super) struct Response {
     goes_on: bool,
     /// What the server last said of the session.
     pub(super) status: Option<u16>,
-    /// Where that stood in the payload of the last packet.
+    /// The offset of `status` in the payload of the last packet.
     pub(super) status_at: Option<usize>,
     /// The answer ended with an error.
     pub(super) failed: bool,

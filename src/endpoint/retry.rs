@@ -11,7 +11,7 @@ use crate::server_error;
 
 /// ER_LOCK_DEADLOCK, and ER_CHECKREAD of `innodb_snapshot_isolation`.
 const LOST_CONFLICT: [u16; 2] = [server_error::LOCK_DEADLOCK, server_error::CHECKREAD];
-/// How often it is tried.
+/// The most attempts at a statement that loses a conflict.
 const TRIES: u32 = 20;
 
 impl Reply {

@@ -17,18 +17,19 @@ use crate::balancer::{Error, Trouble};
 
 /// How long the first verdict of a health check may take. HAProxy's own `inter` is 2 s.
 const CHECKED_WITHIN: Duration = Duration::from_secs(3);
-/// How often it is looked for.
+/// The interval at which the verdict of a health check is polled.
 const CHECKED_EVERY: Duration = Duration::from_millis(50);
 
 const FORCED: u32 = admin::FORCED_MAINTENANCE | admin::FORCED_DRAIN;
 
 impl FoundServer {
-    /// Whether it has our mark: the weight 0, which it had not.
+    /// Whether the server has our mark: weight 0, where it had another weight before.
     fn is_marked(&self, is: &Server) -> bool {
         self.weight != 0 && is.weight == 0
     }
 
-    /// Whether it is closed by us: it has our mark, or we have closed it in this very process. In another one somebody else has.
+    /// Whether we put the server into maintenance: it has our mark, or we did so in this very HAProxy process. In another
+    /// process, unmarked maintenance is somebody else's.
     fn is_shut(&self, is: &Server, pid: Option<u32>) -> bool {
         is.admin & admin::FORCED_MAINTENANCE != 0 && (self.is_marked(is) || self.shut.is_some() && self.shut == pid)
     }

@@ -53,12 +53,13 @@ struct FoundServer {
     admin: u32,
     /// The agent check was enabled.
     agent: bool,
-    /// It took new sessions, at least as a backup.
+    /// The server took new sessions, at least as a backup.
     usable: bool,
-    /// Its weight; 0 as well where a weight that we set would not last, and in what an earlier version of this program remembered.
+    /// The server's weight. Also 0 where a weight that we set would not last, and in state saved by an earlier version of this
+    /// program.
     #[serde(default)]
     weight: u64,
-    /// That is the weight of the configuration, whatever it is by the time of the way back.
+    /// `weight` was the configured weight, so the server gets back whatever weight is configured when the drain ends.
     #[serde(default)]
     configured: bool,
     /// We have put it into maintenance since, in the process with this number.

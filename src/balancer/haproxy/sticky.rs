@@ -62,7 +62,7 @@ impl HaProxy {
         Ok(stuck)
     }
 
-    /// Clears those entries.
+    /// Clears the stick table entries that point at `node`.
     pub(super) async fn unstick(&self, process: Process, node: &str, servers: &[Server]) -> Result<(), Error> {
         for Stuck { table, server, strangers, .. } in self.stuck(process, node, servers).await? {
             if strangers > 0 {

@@ -6,11 +6,11 @@
 pub(super) struct Server {
     pub backend: String,
     pub name: String,
-    /// Its number in the backend, by which stick tables know it.
+    /// The server's number in the backend, by which stick tables refer to it.
     pub id: u64,
     /// `ADDRESS:PORT` of the node.
     pub address: String,
-    /// It is one of several places that DNS fills (`server-template`), and may be another node's after a reload.
+    /// The server is one of several slots that DNS fills (`server-template`), and may be another node's after a reload.
     pub by_dns: bool,
     /// DNS also sets its weight, with every answer.
     pub weighed_by_dns: bool,
@@ -30,7 +30,7 @@ pub(super) struct Server {
     pub status: String,
     pub backup: bool,
     pub sessions: u64,
-    /// Sessions that have come to it since the process started.
+    /// Sessions that the server has received since the process started.
     pub begun: u64,
     /// Connections that failed, answers that failed, and connections that the server cut.
     pub errors: u64,

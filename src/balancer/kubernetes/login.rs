@@ -21,7 +21,7 @@ pub(super) struct Login {
 }
 
 impl Login {
-    /// Reads the credentials as they are now. It blocks.
+    /// Reads the current credentials. This call blocks.
     pub(super) fn read(kubeconfig: Option<&Path>, timeout: Duration) -> Result<Self, String> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let inside = variable("KUBERNETES_SERVICE_HOST").zip(variable("KUBERNETES_SERVICE_PORT"));

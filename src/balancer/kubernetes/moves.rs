@@ -12,7 +12,7 @@ use super::site::{POD_NAME, Platform, SERVING, Site, pinned_to};
 pub struct BeforeDrain {
     /// The pod leaves its Services by failing its readiness probe.
     pub(in crate::balancer) by_desync: bool,
-    /// It took clients, or stood by.
+    /// The pod took clients, or stood by.
     pub(super) usable: bool,
     /// The Services that pointed at this pod.
     pub(super) pinned: Vec<String>,

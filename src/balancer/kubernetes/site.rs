@@ -25,12 +25,12 @@ pub(super) struct Site {
     pub(super) platform: Platform,
     pub(super) set: Object,
     pub(super) pods: Vec<Pod>,
-    /// Only those of clients.
+    /// Only the Services that clients use.
     pub(super) services: Vec<Service>,
     slices: Vec<EndpointSlice>,
 }
 
-/// The pod at which a Service points, if it is one.
+/// The pod at which a Service points, if it points at a single pod.
 pub(super) fn pinned_to(service: &Service) -> Option<&str> {
     service.spec.selector.get(POD_NAME).map(String::as_str)
 }

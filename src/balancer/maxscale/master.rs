@@ -15,7 +15,7 @@ pub(super) struct Choice {
     monitor: String,
     use_priority: bool,
     disable_master_failback: bool,
-    /// Its priority, which is -1 while it is drained.
+    /// The server's priority, which is -1 while it is drained.
     pub(super) priority: i64,
 }
 

@@ -25,7 +25,7 @@ use crate::plan::Failover;
 
 /// How long a change may take to show: the monitor takes it up at its next tick (2 s by default).
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
-/// How often it is looked for.
+/// The interval at which MaxScale is polled for a change.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) struct MaxScale {
@@ -47,7 +47,7 @@ pub struct BeforeDrain {
     maintenance: bool,
     draining: bool,
     usable: bool,
-    /// It was the master.
+    /// `Some` if the server was the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     master: Option<Choice>,
 }

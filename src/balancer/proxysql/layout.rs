@@ -60,7 +60,7 @@ pub(super) struct Tables {
     pub runtime: Vec<ServerRow>,
     /// The active Galera groups.
     pub groups: Vec<GaleraGroup>,
-    /// Host groups that other monitors lay out: those of replication, for one.
+    /// Host groups that other monitors lay out: replication host groups, for example.
     #[serde(default)]
     pub moved: BTreeSet<u32>,
 }
@@ -91,7 +91,7 @@ impl Tables {
         self.groups.iter().filter(move |group| self.of(server).any(|row| group.has(row.hostgroup)))
     }
 
-    /// A monitor decides what stands there.
+    /// Whether a monitor decides which servers are in the host group.
     fn is_laid_out(&self, hostgroup: u32) -> bool {
         self.group(hostgroup).is_some() || self.moved.contains(&hostgroup)
     }
@@ -124,7 +124,7 @@ impl Tables {
         })
     }
 
-    /// These rows with the mark of a drain on those of `node`.
+    /// `rows`, with the rows of `node` marked as drained.
     fn marked(&self, rows: Vec<ServerRow>, node: Server<'_>, ours: impl Fn(u32) -> bool) -> Vec<ServerRow> {
         let mark = |row: ServerRow| {
             if row.server() != node {

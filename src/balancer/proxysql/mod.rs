@@ -226,7 +226,7 @@ impl ProxySql {
         self.hostgroups.is_empty() || self.hostgroups.contains(&hostgroup)
     }
 
-    /// What people gave drained nodes.
+    /// The weights and connection limits that administrators gave to drained nodes.
     fn given(&self) -> Given {
         self.given.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -51,7 +51,7 @@ impl ServerRow {
         (self.weight, self.max_connections, &self.other)
     }
 
-    /// New sessions go there.
+    /// Whether new sessions go to this server.
     pub(super) fn is_usable(&self) -> bool {
         self.status == "ONLINE" && self.weight > 0 && self.max_connections > 0
     }

@@ -9,7 +9,7 @@ use crate::verify::rows::Selection;
 
 /// Buckets with so many rows together are listed.
 const LISTED: u64 = 4_000;
-/// So many buckets are divided by one query, each into 256.
+/// How many buckets one query divides, each into 256.
 const TOGETHER: usize = 16;
 /// A bucket with a name of this length holds copies of one row, however many they are.
 const LONGEST_NAME: usize = 13;

@@ -32,9 +32,9 @@ impl Size {
 #[derive(Clone, Copy)]
 struct Look {
     equal: bool,
-    /// Its rows are too long together for one checksum.
+    /// The rows of the range are together too long for one checksum.
     overflows: bool,
-    /// The node that has most rows in it, and how many.
+    /// The node that has the most rows in the range, and how many.
     fullest: (usize, u64),
     took: Duration,
 }

@@ -12,7 +12,7 @@ use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
 const PREPARE: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_notes = 0, sql_big_selects = 1, \
     group_concat_max_len = 16777216, wsrep_dirty_reads = 0; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
 
-/// It fails on a node that is cut off, or cannot catch up.
+/// A query that fails on a node that is cut off or cannot catch up.
 const CAUGHT_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
 const IDENTITY: &str = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'; SHOW GLOBAL STATUS LIKE 'wsrep_gcomm_uuid'";
@@ -107,7 +107,7 @@ impl Readers {
         self.nodes.iter().map(|node| node.name.clone()).collect()
     }
 
-    /// Statements as they stand, on all nodes.
+    /// Runs `sql` unchanged on all nodes.
     pub(super) async fn each<const N: usize>(&mut self, sql: &str) -> Result<Vec<[Rows; N]>, ClusterError> {
         join_all(self.sessions.iter_mut().map(|session| session.query_sets(sql))).await.into_iter().collect()
     }

@@ -38,7 +38,7 @@ impl Thread {
         !self.is_system() && !self.is_replica()
     }
 
-    /// Whether it may be using a table at this moment. An applier between two write sets says so in its state.
+    /// Whether the thread may be using a table at this moment. An applier between two write sets says so in its state.
     fn is_busy(&self) -> bool {
         if self.is_system() {
             !self.state.is_empty()
@@ -50,8 +50,8 @@ impl Thread {
         }
     }
 
-    /// Whether it waits for somebody's lock: `Waiting for table metadata lock`, `Waiting for backup lock`, ... An applier that
-    /// has a statement for all nodes says something else, and for a moment also when nothing blocks it.
+    /// Whether the thread waits for a lock: `Waiting for table metadata lock`, `Waiting for backup lock`, ... An applier with a
+    /// TOI statement shows another state, and shows it briefly even when nothing blocks it.
     fn waits(&self) -> bool {
         self.state.starts_with("Waiting for ") && self.state.ends_with(" lock")
             || self.state == "Waiting to execute in isolation" && self.seconds >= STUCK
@@ -113,11 +113,11 @@ pub struct Signs {
 /// A thread that waits for somebody's lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
-    /// Whose it is: `user@host (thread n)`, or replication.
+    /// The thread's owner: `user@host (thread n)`, or replication.
     pub who: String,
-    /// Its statement; `None` for replication.
+    /// The thread's statement; `None` for replication.
     pub statement: Option<String>,
-    /// What it waits for, in the server's words.
+    /// What the thread waits for, in the server's words.
     pub state: String,
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn signs_query() -> String {
     format!("{THREADS}; {OPEN_TABLES}")
 }
 
-/// Looks for them.
+/// Reads the signs of locks from the process list and the open tables.
 pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> {
     let own = u64::from(session.thread_id());
     let [threads, open] = session.query_sets(&signs_query()).await?;

@@ -70,9 +70,9 @@ const GLOBALS: &[&str] = &[
 /// Variables that are useless as facts, or secret.
 const NOT: &[&str] = &["wsrep_provider_options", "wsrep_sst_auth", "wsrep_notify_cmd"];
 
-/// How often it is looked at most whether a table is in use. LOCK TABLES keeps it in use at every look.
+/// The most polls for whether a table is in use. LOCK TABLES keeps a table in use at every poll.
 const OPEN_LOOKS: usize = 8;
-/// How long between these looks.
+/// The pause between two polls of [`OPEN_LOOKS`].
 const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";

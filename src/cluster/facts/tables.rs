@@ -12,7 +12,7 @@ use crate::verify::SYSTEM_DATABASES;
 pub enum Tables<'a> {
     /// Every table of the application's databases.
     All,
-    /// These; one that does not exist is left out of the answer.
+    /// The named tables; one that does not exist is left out of the answer.
     Named(&'a [TableName]),
     /// Every table of these databases.
     Of(&'a [String]),

@@ -76,7 +76,7 @@ impl Journal {
         Ok(most.filter(|most| *most > 0))
     }
 
-    /// One of these files that was recorded after that token, and the run that did it.
+    /// A file among `files` that was recorded after `token`, and the run that recorded it.
     ///
     /// # Errors
     /// When no node can be asked.

@@ -41,22 +41,22 @@ const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_me
 /// What is known of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunRow {
-    /// Its id: sortable by time.
+    /// Sortable by time.
     pub id: String,
     pub kind: RunKind,
-    /// How far it has come.
+    /// How far the run has come.
     pub state: RunState,
     /// One line for people.
     pub title: String,
     /// The plan, as JSON.
     pub plan: Value,
-    /// How it ended, as JSON; null while it runs.
+    /// How the run ended, as JSON; null while it runs.
     pub summary: Value,
-    /// The process that began it or took it over last.
+    /// The process that began the run or took it over last.
     pub holder: String,
-    /// When it began and ended, UTC, by the clock of the node that was written to.
+    /// When the run began. This and `ended` are in UTC, by the clock of the node that was written to.
     pub started: String,
-    /// `None` while it is open.
+    /// `None` while the run is open.
     pub ended: Option<String>,
 }
 
@@ -79,9 +79,9 @@ pub struct NewRun {
 
 #[derive(Clone, Debug)]
 pub enum Taken {
-    /// It is this run's now, with this token.
+    /// This run now holds the lease, with this token.
     Ours(u64),
-    /// Somebody holds it.
+    /// Somebody else holds the lease.
     Held(Box<LeaseRow>),
     /// Another process took and released it since the last read, so the runs must be read again.
     Moved,
@@ -106,7 +106,7 @@ fn word(value: impl Display) -> String {
     quote_text(&value.to_string())
 }
 
-/// The same as a list for IN.
+/// Kinds or states as a list for `IN`.
 fn words(values: &[impl Display]) -> String {
     values.iter().map(word).collect::<Vec<_>>().join(", ")
 }
@@ -152,7 +152,7 @@ impl Journal {
         &self.connector
     }
 
-    /// The quoted name of its database.
+    /// The quoted name of the journal's database.
     pub fn database(&self) -> &str {
         &self.database
     }
@@ -275,7 +275,7 @@ impl Journal {
         Ok(self.count(&sql).await?.is_some())
     }
 
-    /// The same, and `None` also where somebody has dropped one of the other tables.
+    /// The number of rows in `lease`; `None` when that table or one of the other tables is missing.
     async fn whole_lease_rows(&mut self) -> Result<Option<u64>, ClusterError> {
         let sql = format!(
             "SELECT COUNT(*) FROM {db}.lease WHERE NOT EXISTS (SELECT 1 FROM {db}.run WHERE 0) AND NOT EXISTS (SELECT 1 FROM \
@@ -493,7 +493,7 @@ impl Journal {
         self.fenced(token, &self.entry(token, run, seq, step, body)).await
     }
 
-    /// The same in one transaction with the next write.
+    /// As [`Journal::write`], but deferred into the transaction of the next write.
     pub(crate) fn write_with_next(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) {
         self.held = format!("{}; ", self.entry(token, run, seq, step, body));
     }

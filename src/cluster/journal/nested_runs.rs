@@ -28,7 +28,7 @@ impl Journal {
         self.fenced(token, &sql).await
     }
 
-    /// Ends it. The lease names the run around it again.
+    /// Ends a nested run. The lease names the enclosing run again.
     ///
     /// # Errors
     /// As [`Journal::beat`].
@@ -51,7 +51,7 @@ impl Journal {
         self.fenced(token, &sql).await
     }
 
-    /// The runs within that one, in their order.
+    /// The runs nested in the run `around`, in order.
     ///
     /// # Errors
     /// When no node can be asked.
@@ -101,5 +101,5 @@ impl Journal {
     }
 }
 
-/// The member of a plan that names the run around it.
+/// The member of a nested run's plan that names the enclosing run.
 pub(crate) const WITHIN: &str = "within";

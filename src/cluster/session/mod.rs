@@ -47,7 +47,7 @@ pub struct Session {
     pub(super) login: Arc<Login>,
     pipeline: Pipeline,
     pub(super) missing_plugins: MissingPlugins,
-    /// Where it is kept after [`Session::close`]. Any statement that may change the session takes this away.
+    /// Where the session is kept after [`Session::close`]. Any statement that may change the session clears this.
     pub(super) way_back: Option<WayBack>,
     /// The shortest time that an answer has taken.
     round_trip: Duration,
@@ -108,7 +108,7 @@ impl Session {
         self.round_trip
     }
 
-    /// Whether it takes another statement.
+    /// Whether the session can take another statement.
     pub fn is_usable(&self) -> bool {
         self.conn.is_some()
     }
@@ -161,7 +161,7 @@ impl Session {
     /// # Errors
     /// As [`Session::query`].
     pub async fn ask(&mut self, sql: &str, limit: Duration) -> Result<Rows, ClusterError> {
-        /// The server's answer comes first.
+        /// Extra time on the client, so that the server's answer comes first.
         const GRACE: Duration = Duration::from_secs(5);
         // 0 would be no limit.
         let seconds = limit.as_secs_f64().max(0.001);

@@ -17,7 +17,7 @@ use crate::server_error;
 const END: &str = "galera_schema_end";
 /// How long the answer to a query may wait for its caller.
 const FRESH: Duration = Duration::from_millis(250);
-/// How long it is believed that a plugin is not loaded.
+/// How long a plugin that was not loaded is assumed to be still missing.
 const STILL_MISSING: Duration = Duration::from_secs(5);
 
 pub(super) type Answer = Result<Vec<Rows>, ClusterError>;
@@ -26,7 +26,8 @@ pub(super) type Answer = Result<Vec<Rows>, ClusterError>;
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
     waiting: Vec<(String, Answer)>,
-    /// When they become too old, where all of them can be asked for again. A caller may leave some of its answers behind.
+    /// When the waiting answers expire; set only if all their statements can be sent again. A caller may leave some answers
+    /// unread.
     stale_at: Option<Instant>,
 }
 

@@ -68,13 +68,13 @@ struct Client {
     writes: Writes,
     /// The default database, empty without one. `None` after a statement that may have changed it.
     database: Option<String>,
-    /// A statement has run that may have made one.
+    /// A statement has run that may have created a temporary table.
     may_have_temporary_tables: bool,
     /// The SAVEPOINTs of the transaction, in their order.
     savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
-    /// The engine was told of them.
+    /// The engine was notified of the session's table locks.
     is_fenced: bool,
     /// A value of the next prepared statement was sent ahead.
     has_long_data: bool,
@@ -386,7 +386,7 @@ impl Client {
         }
     }
 
-    /// Whether it is EXECUTE of a row change that a rollback takes back whole.
+    /// Whether the statement is an EXECUTE of a row change that ROLLBACK undoes completely.
     async fn executes_row_change(&mut self, asked: &Intent) -> io::Result<bool> {
         let Intent::Execute(name) = asked else { return Ok(false) };
         let Some(PreparedText { text, database }) = self.prepared.named(name) else { return Ok(false) };
@@ -752,14 +752,14 @@ fn asks_for_file(text: &str) -> bool {
 
 /// A statement of a command.
 struct Part<'a> {
-    /// As it is read here.
+    /// The statement as the endpoint decoded it.
     text: &'a str,
-    /// As the client sent it.
+    /// The statement as the client sent it.
     bytes: &'a [u8],
 }
 
 impl Part<'_> {
-    /// It was sent in UTF-8.
+    /// Whether the statement was sent in UTF-8.
     fn is_exact(&self) -> bool {
         self.text.as_bytes() == self.bytes
     }

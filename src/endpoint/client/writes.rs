@@ -32,9 +32,9 @@ const OUTDATED: [u16; 6] = [
 /// The row changes of a session.
 #[derive(Default)]
 pub(super) struct Writes {
-    /// Those of the open transaction.
+    /// The row changes of the open transaction.
     pub(super) pending: Vec<Write>,
-    /// How many were given a digest.
+    /// How many row changes were given a digest.
     count: usize,
     /// The engine has run the last statement, and has a record of its own.
     pub(super) by_engine: bool,
@@ -44,7 +44,7 @@ pub(super) struct Writes {
 pub(super) struct Expected {
     write: Write,
     verdict: Verdict,
-    /// How many were pending before it.
+    /// How many row changes were pending before this one.
     after: usize,
 }
 
