@@ -14,7 +14,7 @@ use crate::wire::{Wire, log_in_like, packets};
 /// The server of a dry run.
 #[derive(Clone, Debug)]
 pub struct Throwaway {
-    /// Its unix socket.
+    /// The server's unix socket.
     pub address: Address,
     /// An account without a password, which only that socket takes.
     pub user: String,

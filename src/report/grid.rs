@@ -30,7 +30,7 @@ impl Grid {
         self.rows.push(row);
     }
 
-    /// Its lines, each with a line break.
+    /// The table's lines, each with a line break.
     pub(super) fn render(mut self, style: Style) -> String {
         let page = usize::from(style.width);
         let fits = |widths: &[usize], gap: usize| widths.iter().sum::<usize>() + gap * (widths.len() - 1) < page;

@@ -10,10 +10,10 @@ use crate::plan::seconds;
 /// What the terminal is like.
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
-    /// Its width, and whether it may be coloured.
+    /// The terminal's width, and whether colours may be used.
     pub style: Style,
     pub height: u16,
-    /// Whether it shows more than ASCII.
+    /// Whether the terminal shows more than ASCII.
     pub unicode: bool,
     /// How many seconds the reader's clock is ahead of UTC.
     pub offset: i32,

@@ -12,7 +12,7 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, is_hidden)
 }
 
-/// The same on one line: a name with a line break in it cannot pass for two entries.
+/// As [`printable`], on one line: a name with a line break in it cannot pass for two entries.
 pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escaped(text, |char| is_hidden(char) || matches!(char, '\n' | '\t'))
 }

@@ -38,12 +38,12 @@ pub struct Status {
 #[derive(Clone, Debug, Serialize)]
 pub struct BalancerStatus {
     pub name: String,
-    /// Why it could not be asked.
+    /// Why the balancer could not be asked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// What it says about each node that stands behind it.
+    /// What the balancer says about each node behind it.
     pub nodes: BTreeMap<String, NodeInBalancer>,
-    /// What a person should know about it.
+    /// What a person should know about the balancer.
     pub notes: Vec<String>,
 }
 
@@ -54,9 +54,9 @@ pub struct NodeInBalancer {
     pub standing: String,
     /// Whether new sessions go there.
     pub usable: bool,
-    /// Sessions now, where it counts them.
+    /// Sessions now, where the balancer counts them.
     pub sessions: Option<u64>,
-    /// Its own words, place by place.
+    /// The balancer's own words for the node's state, place by place.
     pub places: Vec<String>,
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Style;
 use crate::usage::{Usage, Use};
 
-/// So many queries are shown to people.
+/// The most queries that are shown to people.
 const MOST: usize = 20;
 
 /// `2026-12-17T22:00:05Z`

@@ -124,7 +124,7 @@ fn assignments(values: &[(String, String)]) -> String {
     values.iter().map(|(column, value)| format!("{column} = {value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Which row it is and how it differs, in a line.
+/// Which row differs and how, in a line.
 fn what(difference: &RowDifference) -> String {
     let groups = || difference.groups.iter().map(|group| group.join(", ")).zip(&difference.copies);
     if let Some(checksum) = &difference.checksum {

@@ -28,11 +28,11 @@ pub(crate) enum VerdictWord {
 /// One check and what it found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
-    /// Its name, by which `--accept` takes responsibility for it.
+    /// The name by which `--accept` takes responsibility for the check.
     pub code: String,
     #[serde(rename = "finding", with = "VerdictWord")]
     pub verdict: Verdict,
-    /// Whether `--accept` may overrule it.
+    /// Whether `--accept` may overrule the check.
     pub acceptable: bool,
     /// What was seen, and what to do about it.
     pub text: String,
@@ -81,7 +81,7 @@ impl<'a> Subject<'a> {
         seen_nodes(self.nodes)
     }
 
-    /// Those of them that are still to be installed, in their order.
+    /// The nodes that answered and are still to be installed, in order.
     pub(super) fn pending(&self) -> impl Iterator<Item = (&'a str, &'a NodeFacts)> {
         let nodes = self.nodes;
         self.pending.iter().filter_map(move |name| Some((name.as_str(), seen_node(nodes, name)?)))

@@ -26,11 +26,11 @@ pub(crate) struct BadLine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub(crate) enum Join {
-    /// It had missed nothing.
+    /// The node had missed nothing.
     NothingMissed,
     /// The missing write sets were replayed.
     Incremental {
-        /// How many, when the log says it.
+        /// How many write sets, if the log says.
         write_sets: Option<u64>,
     },
     /// All data was copied from a donor.
@@ -42,7 +42,7 @@ pub(crate) enum Join {
 pub(crate) struct LogReading {
     /// Whether a start was found at all.
     pub started: bool,
-    /// The process that it named.
+    /// The process id that the starting server logged.
     pub process: Option<u32>,
     /// Whether the server came as far as to let clients in.
     pub ready: bool,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Window {
     /// `gcache.size` of the node that keeps least, in bytes.
     pub cache_bytes: u64,
-    /// How fast write sets fill it: bytes a second.
+    /// How fast write sets fill the cache, in bytes a second.
     pub write_rate: f64,
     /// How long the node is expected to be away, in seconds.
     pub away_seconds: f64,
@@ -17,9 +17,9 @@ pub(crate) struct Window {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TransferForecast {
-    /// The others will still hold everything that it missed.
+    /// The other nodes will still hold every write set that the node missed.
     Incremental,
-    /// It would miss more than the others keep.
+    /// The node would miss more write sets than the others keep.
     Full,
     /// A number is missing.
     Unknown,

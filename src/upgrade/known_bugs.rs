@@ -17,7 +17,7 @@ enum Who {
     Before,
     /// The upgraded nodes.
     After,
-    /// Both: a full state transfer goes from the one to the other.
+    /// Both: a full state transfer goes between an old and an upgraded node.
     Either,
 }
 
@@ -35,7 +35,7 @@ enum When {
 /// One bug that a rolling upgrade can meet.
 #[derive(Clone, Copy, Debug)]
 struct KnownBug {
-    /// Its number in [`BUGS`](crate::ddl::knowledge::BUGS), which knows the versions.
+    /// The bug's number in [`BUGS`](crate::ddl::knowledge::BUGS), which knows the versions.
     id: &'static str,
     who: Who,
     when: When,
@@ -44,7 +44,7 @@ struct KnownBug {
     what: &'static str,
 }
 
-/// What they do to an upgrade.
+/// What known server bugs do to an upgrade.
 #[rustfmt::skip]
 const SERVERS: &[KnownBug] = &[
     KnownBug {
@@ -93,9 +93,9 @@ const PROVIDERS: &[(&str, u16, &str)] = &[
 /// A bug that this upgrade can meet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Hazard {
-    /// Where to read about it.
+    /// Where to read about the bug.
     pub id: String,
-    /// Whether the upgrade is refused for it.
+    /// Whether the upgrade is refused because of this hazard.
     pub refuse: bool,
     /// What happens, in a sentence.
     pub text: String,

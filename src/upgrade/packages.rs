@@ -9,7 +9,7 @@ use crate::plan::facts::NodeFacts;
 /// The name by which somebody has a revision installed that no server shows.
 pub(super) const REVISION: &str = "package-revision";
 
-/// Whether it can be seen who runs the target's release and package revision.
+/// Checks whether the nodes show which of them run the target's release and package revision.
 pub(super) fn revision(subject: &Subject) -> Check {
     let target = subject.target;
     let runs = |node: &NodeFacts| target.runs_on(&node.version_text);

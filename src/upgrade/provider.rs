@@ -58,7 +58,7 @@ pub(super) enum WayBack {
     ClosesWithTheLastNode {
         /// The highest protocol of the earlier provider.
         earlier: u16,
-        /// The highest protocol of the later one.
+        /// The highest protocol of the later provider.
         later: u16,
     },
     /// One of the versions is not known.

@@ -13,7 +13,7 @@ struct Votes {
 }
 
 impl Votes {
-    /// Reads them; the error names what could not be read.
+    /// Reads the nodes' weights; the error names what could not be read.
     fn read(nodes: &[NodeObservation]) -> Result<Self, String> {
         let weight = |(name, facts): (&str, &NodeFacts)| match facts.weight {
             Some(weight) => Ok((name.to_owned(), weight)),

@@ -11,9 +11,9 @@ use crate::plan::facts::NodeFacts;
 pub(crate) struct SettingChange {
     /// The variable, or `wsrep_provider_options: name`.
     pub name: String,
-    /// Before the node was stopped; `None` when it did not exist.
+    /// The value before the node was stopped; `None` when the setting did not exist.
     pub before: Option<String>,
-    /// Now; `None` when it does not exist any more.
+    /// The current value; `None` when the setting no longer exists.
     pub after: Option<String>,
 }
 

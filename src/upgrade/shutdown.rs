@@ -8,9 +8,9 @@ use super::error_log::{LogReading, read, was_shut_down};
 /// What a host shows of a server's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Process {
-    /// It is there.
+    /// The process exists.
     Lives,
-    /// It is not there any more.
+    /// The process no longer exists.
     Gone,
     /// The host does not show processes, or it is unknown which one it was.
     Unseen,
@@ -33,17 +33,17 @@ impl Process {
 /// How a server has ended, as far as it can be seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum End {
-    /// It was shut down to the end.
+    /// The server completed its shutdown.
     Clean,
-    /// Its last start never came as far as to open its doors, and its process is gone.
+    /// The server's last start never got as far as accepting connections, and its process is gone.
     NeverUp,
-    /// Its process is gone; how it ended is not in view.
+    /// The server's process is gone; how it ended cannot be seen.
     Gone,
-    /// Its process is gone, and its log does not say that it was shut down to the end.
+    /// The server's process is gone, and its log shows no completed shutdown.
     Crashed,
-    /// Its log does not say so yet, and its process cannot be seen.
+    /// The server's log shows no completed shutdown yet, and its process cannot be seen.
     Pending,
-    /// Its process lives.
+    /// The server's process is alive.
     Lives,
     /// Neither its log nor its host says anything.
     Unknown,

@@ -9,7 +9,7 @@ use super::{ProviderVersion, Target};
 pub(crate) struct Surroundings {
     /// How long ago the last backup was made, in seconds: not configured, not readable, or known.
     pub backup_age: Option<Result<u64, String>>,
-    /// The oldest that it may be, in seconds.
+    /// The maximum age of the last backup, in seconds.
     pub backup_max_age: u64,
     /// A run that is open, in a few words; an upgrade that this one goes on with does not count.
     pub open_run: Result<Option<String>, String>,
@@ -57,7 +57,7 @@ pub(crate) struct Inventory {
     pub versioned_tables: Vec<String>,
     /// Tables and columns whose names some version reserves: the whole name, and the word.
     pub names: Vec<(String, String)>,
-    /// The libraries of its plugins.
+    /// The libraries of the cluster's plugins.
     pub plugins: Vec<String>,
     /// The global variables of a node that is still to be upgraded.
     pub variables: BTreeMap<String, String>,

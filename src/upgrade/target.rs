@@ -16,7 +16,7 @@ use crate::sql::ServerVersion;
 pub struct Target {
     /// What `{version}` stands for in the commands, exactly as it was given or offered.
     pub text: String,
-    /// The three numbers in it.
+    /// The three numbers of the target's version.
     #[serde(with = "crate::plan::facts::version_text")]
     pub version: ServerVersion,
     /// What the package's version has after the three numbers and was asked for: the release of an enterprise server
@@ -32,7 +32,7 @@ pub struct Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Runs {
     Yes,
-    /// It runs another version, or another release or package revision of this one.
+    /// The server runs another version, or another release or package revision of this one.
     No,
     /// The three numbers agree. Of the revision that was asked for, or of a restart, they say nothing.
     Unknown,
@@ -55,7 +55,7 @@ impl Target {
         Some(newest.map_or_else(|| Self { text: text.trim().to_owned(), ..Self::numbers(first) }, Self::numbers))
     }
 
-    /// Whether it names a series and no release of it. That can be planned, and not installed.
+    /// Whether the target names a series and no release. Such a target can be planned, but not installed.
     pub(crate) fn is_series(&self) -> bool {
         self.text.matches('.').count() == 1
     }

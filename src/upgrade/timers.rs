@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// The options with which a node comes back quickly, to be given at its start.
 pub(crate) const JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retrans_period=PT0.1S;pc.wait_prim=no";
 
-/// Those of them that a running server takes.
+/// The options of [`JOIN_OPTIONS`] that can be set on a running server.
 const TIMERS: [&str; 2] = ["evs.keepalive_period", "evs.join_retrans_period"];
 
 /// The least that the provider takes, in its spelling and in seconds.
@@ -48,7 +48,7 @@ pub(crate) fn timers_as_option(timers: &Options) -> String {
     timers.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(";")
 }
 
-/// The same value as a SET of the variables that the plugin `wsrep_provider` has in its place.
+/// A `wsrep_provider_options` value as a SET of the variables that the plugin `wsrep_provider` has in its place.
 pub(crate) fn timers_as_variables(option: &str) -> String {
     let assignment = |timer: &str| {
         let (name, value) = timer.split_once('=').filter(|(name, _)| TIMERS.contains(name))?;

@@ -6,7 +6,7 @@ use super::Seen;
 use super::normalize::plain;
 use crate::sql::Dialect;
 
-/// So many forms of queries are kept.
+/// The most query forms that are kept.
 const MOST: usize = 100_000;
 
 /// Queries that differ in more than their values, with where each was seen last.
@@ -36,7 +36,7 @@ impl Gathered {
         }
     }
 
-    /// Each with where it was seen.
+    /// Each query, with where it was seen.
     pub fn iter(&self) -> impl Iterator<Item = (&Seen, &str)> {
         self.all.iter().map(|(seen, source)| (seen, source.as_str()))
     }

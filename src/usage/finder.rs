@@ -20,21 +20,21 @@ pub struct Wanted {
 /// A query that uses what is looked for. Queries that differ in their values only are one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MatchingQuery {
-    /// How sure it is.
+    /// How certain the use is.
     #[serde(rename = "use")]
     pub how: Use,
     /// The query without its values.
     pub text: String,
     /// The default database, where it is known.
     pub database: Option<String>,
-    /// How often it was seen.
+    /// How often the query was seen.
     pub count: u64,
-    /// When it was seen last, in seconds since 1970.
+    /// When the query was seen last, in seconds since 1970.
     #[serde(skip)]
     pub last: Option<i64>,
-    /// Where it was seen last.
+    /// Where the query was seen last.
     pub source: String,
-    /// The view through which it uses it.
+    /// The view through which the query uses the wanted thing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub through: Option<String>,
 }
@@ -52,7 +52,7 @@ pub struct Finder<'a> {
     found: BTreeMap<(String, Option<String>), MatchingQuery>,
 }
 
-/// So many forms of queries are remembered.
+/// The most query forms that are remembered.
 const MOST: usize = 100_000;
 
 impl<'a> Finder<'a> {

@@ -6,7 +6,7 @@ use crate::sql::{Dialect, Lexer, TokenKind, quote_name, unquote};
 /// What became of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueryForm {
-    /// It uses nothing.
+    /// The statement uses nothing.
     Nothing,
     /// A query, or a change of rows.
     Query,
@@ -20,9 +20,9 @@ struct PlainToken {
     text: String,
     /// A word without quotes, in upper case; empty for all others.
     word: String,
-    /// White space stands before it.
+    /// White space precedes the token.
     apart: bool,
-    /// It stands for a value.
+    /// The token stands for a value.
     value: bool,
 }
 

@@ -13,16 +13,16 @@ use crate::sql::{Dialect, Lexer, ServerVersion, is_invisible};
 pub struct Seen {
     /// The default database, where it is known.
     pub database: Option<String>,
-    /// Its text, maybe as a digest.
+    /// The query's text, maybe as a digest.
     pub text: String,
-    /// How often.
+    /// How often the query was seen.
     pub count: u64,
-    /// When it was seen last, in seconds since 1970.
+    /// When the query was seen last, in seconds since 1970.
     pub last: Option<i64>,
 }
 
 impl Seen {
-    /// Whether it begins as a statement does. A file of any other kind has lines too.
+    /// Whether the text begins as a statement does. A file of any other kind has lines too.
     pub(crate) fn is_sql(&self) -> bool {
         let dialect = Dialect::new(ServerVersion::new(99, 99, 99));
         let mut words = Lexer::new(&self.text, dialect).significant().filter(|token| !token.is_punct(b'('));

@@ -55,7 +55,7 @@ impl Thing {
         Self::Key(lower(table), key.to_lowercase())
     }
 
-    /// The name without which no query uses it: of a column that is its table, because of `SELECT *`.
+    /// The name that every query which uses this thing must contain. For a column it is the table's name, because of `SELECT *`.
     pub(crate) fn needle(&self) -> &str {
         match self {
             Self::Column(table, _) | Self::Key(table, _) => &table.table,
@@ -63,7 +63,7 @@ impl Thing {
         }
     }
 
-    /// The name without which no text names it.
+    /// The thing's own name, which every text that names the thing must contain.
     pub fn word(&self) -> &str {
         match self {
             Self::Table(table) | Self::Width(table) | Self::Routine(table) | Self::Writes(table, _) => &table.table,
@@ -81,11 +81,11 @@ pub fn lower(table: &TableName) -> TableName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Use {
-    /// Its name occurs where it may be meant.
+    /// The name occurs where it may mean the thing.
     May,
-    /// It is one of all columns that are read: `SELECT *`.
+    /// The column is read as one of all columns: `SELECT *`.
     All,
-    /// It is named.
+    /// The thing is named explicitly.
     Names,
 }
 
@@ -94,7 +94,7 @@ pub enum Use {
 pub struct Uses {
     /// Tables, views, sequences.
     pub tables: BTreeSet<TableName>,
-    /// The tables whose rows it changes.
+    /// The tables whose rows the text changes.
     pub written: BTreeSet<(TableName, Verb)>,
     pub columns: BTreeSet<(TableName, String)>,
     /// Columns that are meant if the table has one of that name.
@@ -112,7 +112,7 @@ pub struct Uses {
 }
 
 impl Uses {
-    /// How it uses something; `None`: not at all.
+    /// How the text uses `thing`; `None` if it does not.
     pub fn of(&self, thing: &Thing) -> Option<Use> {
         let word = |name: &str| self.unread.iter().any(|words| words.contains(name));
         let sure = |found: bool| found.then_some(Use::Names);
@@ -231,7 +231,7 @@ enum Hit {
     In(TableName),
     /// In a subquery, which was looked at for itself.
     Made,
-    /// In this table, if it has one of that name.
+    /// In this table, if it has a column of that name.
     Perhaps(TableName),
     None,
 }
@@ -241,7 +241,7 @@ struct QueryScope {
     sources: Vec<TableSource>,
     /// What the query calls its own results: ORDER BY means them first.
     results: Vec<String>,
-    /// Nothing outside of it can be meant.
+    /// Names are not looked up in the enclosing scopes.
     closed: bool,
 }
 

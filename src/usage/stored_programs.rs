@@ -13,13 +13,13 @@ use crate::verify::{Object, ObjectKind};
 /// A view, trigger, routine or event with its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// Its kind and name.
+    /// The program's kind and name.
     pub object: Object,
     /// For a trigger: the table, and the change that runs it.
     pub on: Option<(TableName, Verb)>,
     /// The parameters of a routine, as they are written.
     pub parameters: String,
-    /// What it runs, without the head of its CREATE statement.
+    /// The program's body, without the head of its CREATE statement.
     pub text: String,
     pub dialect: Dialect,
 }

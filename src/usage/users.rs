@@ -4,14 +4,14 @@ use serde::Serialize;
 
 use super::{MatchingQuery, Use};
 
-/// An object of the server that names it.
+/// An object of the server that names the thing that is looked for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Holder {
     /// `view`, `trigger`, `procedure`, `index`, `foreign_key`, `check`, `generated_column`, ...
     pub kind: String,
     /// `db.name`
     pub name: String,
-    /// How sure it is.
+    /// How certain the use is.
     #[serde(rename = "use")]
     pub how: Use,
 }
@@ -19,11 +19,11 @@ pub struct Holder {
 /// A place in which queries were looked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Place {
-    /// What it is, and on which node.
+    /// What the place is, and on which node.
     pub source: String,
-    /// How many queries it holds.
+    /// How many queries the place holds.
     pub queries: u64,
-    /// How far back it reaches, in seconds since 1970.
+    /// How far back the place reaches, in seconds since 1970.
     #[serde(skip)]
     pub since: Option<i64>,
 }
@@ -31,11 +31,11 @@ pub struct Place {
 /// A place that was not looked at.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Blind {
-    /// What it is, and on which node.
+    /// What the place is, and on which node.
     pub source: String,
-    /// Why not.
+    /// Why the place was not looked at.
     pub why: String,
-    /// What would make it speak.
+    /// What would make the place's queries available.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub next: String,
 }
@@ -48,7 +48,7 @@ pub struct Counter {
     /// Rows that were changed; `None` for an index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows_changed: Option<u64>,
-    /// Since when it counts at most: the server's start.
+    /// The earliest time from which the counter can have counted: the server's start.
     #[serde(skip)]
     pub since: Option<i64>,
 }
@@ -66,8 +66,8 @@ pub struct Usage {
     pub queries: Vec<MatchingQuery>,
     /// What the server counts.
     pub counters: Vec<Counter>,
-    /// Where was looked.
+    /// The places that were searched.
     pub places: Vec<Place>,
-    /// Where was not looked.
+    /// The places that were not searched.
     pub blind: Vec<Blind>,
 }

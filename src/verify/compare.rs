@@ -39,7 +39,7 @@ pub struct Difference {
     pub groups: Vec<Vec<String>>,
     /// What differs: a unified diff from the first group to each other one.
     pub diff: String,
-    /// The DDL that repairs it, node by node.
+    /// The DDL that repairs the difference, node by node.
     pub repair: Vec<Repair>,
     #[serde(skip)]
     pub object: Object,

@@ -35,7 +35,7 @@ pub enum ObjectKind {
 }
 
 impl ObjectKind {
-    /// The word for it in output: `table`, `package_body`.
+    /// The word for the kind in output: `table`, `package_body`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Database => "database",
@@ -58,7 +58,7 @@ impl ObjectKind {
         others.into_iter().find(|kind| kind.sql() == written).unwrap_or(Self::Procedure)
     }
 
-    /// The same in SQL, after CREATE or DROP.
+    /// The kind's keyword in SQL, after CREATE or DROP.
     pub fn sql(self) -> &'static str {
         match self {
             Self::Database => "DATABASE",
@@ -113,14 +113,14 @@ impl fmt::Display for Object {
 /// How a node defines an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Definition {
-    /// The node shows it.
+    /// The node shows the definition.
     Known {
         /// What must be set in a session before `sql` means the same: `sql_mode`, character sets. In order.
         context: Vec<(String, String)>,
-        /// The statement that creates it, in canonical form.
+        /// The statement that creates the object, in canonical form.
         sql: String,
     },
-    /// The node has it and does not show it.
+    /// The node has the object, but does not show its definition.
     Unreadable(Unseen),
 }
 
@@ -182,7 +182,7 @@ impl SchemaSnapshot {
     }
 }
 
-/// The same statement with the database before the name, where the server leaves it out.
+/// `sql` with the database before the name, where the server leaves it out.
 fn qualified(object: &Object, sql: &str) -> String {
     let name = quote_name(&object.name);
     // The first word in backquotes after the kind's own word; a definer in backquotes may stand before.

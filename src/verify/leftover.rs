@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::sql::{TableName, quote_name};
 
-/// One such thing.
+/// Something that a run created for its own work, and that nothing needs once no run is open.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Leftover {

@@ -32,7 +32,7 @@ struct Entry<'a> {
     docs: String,
     fixable: bool,
     fingerprint: String,
-    /// Other files with the same.
+    /// Other files with the same finding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     elsewhere: Vec<Elsewhere<'a>>,
 }

@@ -67,7 +67,7 @@ fn placed(files: &[LintedFile]) -> Vec<Placed<'_>> {
     all
 }
 
-/// The same, worst first: code hosts show only so many.
+/// As [`placed`], worst first: code hosts show only a limited number of findings.
 fn placed_worst_first(files: &[LintedFile]) -> Vec<Placed<'_>> {
     let mut all = placed(files);
     all.sort_by_key(|placed| std::cmp::Reverse(placed.finding.severity));

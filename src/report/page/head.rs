@@ -110,7 +110,7 @@ impl Facts<'_> {
         advice.split_off(advice.len().saturating_sub(FEW))
     }
 
-    /// The node at which it stopped.
+    /// The node at which the run stopped.
     fn culprit(&self) -> Option<&str> {
         if let Some(node) = self.story.summary.get("node") {
             return node.as_str();

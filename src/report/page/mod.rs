@@ -30,23 +30,23 @@ const STYLE: &str = include_str!("style.css");
 pub struct Story {
     pub run: String,
     pub kind: RunKind,
-    /// How far it has come.
+    /// How far the run has come.
     pub state: RunState,
-    /// What it does, in a line.
+    /// What the run does, in a line.
     pub title: String,
-    /// The user who ran it, and from where.
+    /// The user who started the run, and from where.
     pub holder: String,
     /// The cluster, in words.
     pub cluster: String,
-    /// When it began and ended, UTC, as the journal has it.
+    /// When the run began. This and `ended` are in UTC, as the journal has them.
     pub started: String,
-    /// `None` while it is open.
+    /// `None` while the run is open.
     pub ended: Option<String>,
     /// The plan, as the journal has it.
     pub plan: Value,
-    /// How it ended, as the journal has it.
+    /// How the run ended, as the journal has it.
     pub summary: Value,
-    /// Its record. A run of an older version has none.
+    /// The run's record. A run of an older version has none.
     pub chunks: Vec<Chunk>,
     /// What its steps show, where there is no record.
     pub notes: Vec<Note>,

@@ -148,7 +148,7 @@ pub(crate) fn matters(event: &Event) -> bool {
     )
 }
 
-/// How it ended, in a sentence. `left`: something is not as it was found.
+/// How the run ended, in a sentence. `left`: something is not as it was found.
 pub(crate) fn headline(outcome: Outcome, left: bool) -> &'static str {
     match outcome {
         Outcome::Done => "Done: every node holds the new schema, is in rotation and Synced.",

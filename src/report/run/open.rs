@@ -3,7 +3,7 @@
 use super::super::Style;
 use crate::run::OpenRun;
 
-/// What it is, and what to do about it; an empty line sets it apart from the command's own answer.
+/// What the open run is, and what to do about it; an empty line sets it apart from the command's own answer.
 pub fn open(run: &OpenRun, style: Style) -> String {
     format!("{}\n  {}\n\n", style.warn(&run.what()), run.way_on())
 }

@@ -4,7 +4,7 @@ use crate::report::grid::Grid;
 use crate::report::{Style, one_line};
 use crate::run::{Holds, Standing, StatementStanding};
 
-/// More neighbours than this that stand alike share one row.
+/// Consecutive statements in the same state share one row when there are more than this many.
 const APART: usize = 3;
 
 /// Which node holds which statement.

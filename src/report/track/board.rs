@@ -20,14 +20,14 @@ const WARNINGS: usize = 20;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Row {
     pub node: String,
-    /// What it is at.
+    /// The node's current stage.
     pub stage: Stage,
-    /// Since when.
+    /// When the node entered `stage`.
     pub since: f64,
-    /// It has had its turn in this pass.
+    /// The node has had its turn in this pass.
     #[serde(default)]
     pub done: bool,
-    /// What it does, in the server's words or in ours.
+    /// What the node does, in the server's words or in ours.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub text: String,
     /// How much of it is done, 0 to 1, as far as the server says.
@@ -36,14 +36,14 @@ pub struct Row {
     /// How many seconds this stage is expected to take in all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<f64>,
-    /// That is what it took on another node, and not what the plan says.
+    /// `expected` is the time measured on another node, not the plan's estimate.
     #[serde(default)]
     pub measured: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct End {
-    /// The word for it.
+    /// The word for the run's outcome.
     pub outcome: String,
     pub exit_code: u8,
     /// What went wrong; empty when nothing did.
@@ -53,31 +53,31 @@ pub struct End {
 /// How a run stands.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Board {
-    /// Its id; empty before it has one.
+    /// The run's id; empty before it has one.
     pub run: String,
     /// `apply`, `resume`, `abort`, `upgrade`.
     pub command: String,
-    /// What it does, in a line.
+    /// What the run does, in a line.
     pub title: String,
-    /// When it began; 0 before it has.
+    /// When the run began; 0 before that.
     pub began: f64,
-    /// When it was last heard of.
+    /// The time of the run's last event or note.
     pub heard: f64,
     /// The nodes, in the order of their turns.
     pub nodes: Vec<Row>,
     /// What the run waits for now.
     pub doing: String,
-    /// It has waited for so long that a person may have to see to it.
+    /// The run has waited for so long that a person may have to step in.
     #[serde(default)]
     pub needs_person: bool,
-    /// Since when it waits for `schema resume` or for its window.
+    /// Since when the run has waited for `schema resume` or for its window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<f64>,
-    /// Its parts in time.
+    /// The run's parts in time.
     pub legs: Vec<Leg>,
     /// The cluster's last seconds, newest last.
     pub pulse: VecDeque<Pulse>,
-    /// Write sets since it began.
+    /// Write sets since the run began.
     #[serde(default)]
     pub writes: u64,
     /// The run's own slowest commit, in milliseconds.
@@ -85,7 +85,7 @@ pub struct Board {
     pub longest: u64,
     /// The last notes, newest last.
     pub notes: VecDeque<Note>,
-    /// What a person should know when it is over.
+    /// What a person should know when the run is over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Note>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -395,7 +395,7 @@ impl Row {
         best.map_or((self.part, None), |(part, left)| (Some(part), Some(left)))
     }
 
-    /// The same by the server's word alone, once it has said something.
+    /// As [`Row::progress`], from the server's progress report alone, once there is one.
     fn by_word(&self, now: f64) -> Option<(f64, f64)> {
         let gone = (now - self.since).max(0.0);
         self.part.filter(|part| *part > 0.02).map(|part| (part, gone / part - gone))

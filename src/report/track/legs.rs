@@ -10,7 +10,7 @@ use crate::upgrade::{Turn, UpgradePlan};
 pub struct Leg {
     /// The pass that it belongs to: those of one pass take about the same time.
     pub pass: usize,
-    /// The node; `None` where it is all of them.
+    /// The node; `None` for all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// Seconds by the plan, without the settling.
@@ -18,10 +18,10 @@ pub struct Leg {
     /// Seconds for which the node settles afterwards.
     #[serde(default)]
     pub settle: f64,
-    /// When it began.
+    /// When the leg began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began: Option<f64>,
-    /// When it ended.
+    /// When the leg ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<f64>,
 }

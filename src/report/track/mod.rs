@@ -24,22 +24,22 @@ pub use meter::{Meter, Point, Pulse, Reading};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// In rotation, and nothing happens to it.
+    /// The node is in rotation, and nothing happens to it.
     #[default]
     Serving,
-    /// It leaves the load balancers; its last sessions end.
+    /// The node leaves the load balancers; its last sessions end.
     Draining,
-    /// The statement works on it.
+    /// The statement runs on the node.
     Changing,
-    /// A tool copies the table through it. It serves meanwhile.
+    /// A tool copies the table through the node, which serves meanwhile.
     Copying,
-    /// Its server is down: it gets new binaries.
+    /// The node's server is down while it gets new binaries.
     Down,
-    /// It applies what the others wrote meanwhile.
+    /// The node applies what the others wrote meanwhile.
     CatchingUp,
-    /// It serves again, for a while, before the next one goes.
+    /// The node serves again for a while, before the next node's turn.
     Settling,
-    /// Its statement has failed, or the node is lost; it is out of service.
+    /// The node's statement has failed, or the node is lost; it is out of service.
     Failed,
 }
 
@@ -56,7 +56,7 @@ impl Stage {
         Self::Failed,
     ];
 
-    /// Whether the application works with the node in it.
+    /// Whether a node in this stage serves the application.
     pub const fn serves(self) -> bool {
         matches!(self, Self::Serving | Self::Copying | Self::Settling)
     }
@@ -111,13 +111,13 @@ fn waits_in(step: Step, node: &str) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Activity {
-    /// It works.
+    /// The run is working.
     Working,
-    /// It waits for `schema resume`.
+    /// The run waits for `schema resume`.
     Paused,
-    /// It waits for its window.
+    /// The run waits for its window.
     OutsideWindow,
-    /// No process works on it.
+    /// No process works on the run.
     Stopped,
 }
 
@@ -125,7 +125,7 @@ pub enum Activity {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Tone {
-    /// It happened.
+    /// An ordinary event.
     #[default]
     Plain,
     /// A person should know.
@@ -137,9 +137,9 @@ pub enum Tone {
 /// Something that happened, small enough to be kept.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Note {
-    /// When.
+    /// When the event happened.
     pub at: f64,
-    /// The node, where it is about one.
+    /// The node, if the note is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// What the node is at from now on; all nodes where none is named.
@@ -148,7 +148,7 @@ pub struct Note {
     /// What the run does from now on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub activity: Option<Activity>,
-    /// How it is to be taken.
+    /// How serious the note is.
     #[serde(default, skip_serializing_if = "is_plain")]
     pub tone: Tone,
     /// In words; empty when the stage says it all.

@@ -100,7 +100,7 @@ pub(crate) enum StepResult {
     Done {
         /// What was seen, for the report.
         note: String,
-        /// How long it took.
+        /// How long the step took.
         seconds_milli: u64,
     },
     Failed {
@@ -116,7 +116,7 @@ pub(crate) enum StepResult {
 pub(crate) enum Observed {
     /// The server answers and runs the version that the run goes to.
     OnTarget,
-    /// It answers with the target's numbers, and does not show which package of it it runs.
+    /// The server answers with the target's version numbers, but does not show which package of that version it runs.
     Unsure,
     /// The server answers and runs another version.
     OnOther,
@@ -139,9 +139,9 @@ pub(crate) enum Entry {
     /// Something about a node that a later process must know, such as what its load balancers said before the drain.
     Note {
         node: String,
-        /// What it is.
+        /// The kind of note.
         key: String,
-        /// The thing itself; null takes an earlier note back.
+        /// The note's content; null withdraws an earlier note.
         value: serde_json::Value,
     },
 }
@@ -193,7 +193,7 @@ pub(crate) enum Ending {
     StoppedWithout {
         /// The node that is out.
         node: String,
-        /// The step that it stands before.
+        /// The next step for that node.
         step: Step,
         reason: String,
     },
@@ -224,10 +224,10 @@ enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Turn {
     pub node: String,
-    /// Where it begins: `Check` when it is still to be upgraded, `Join` when it runs the target already, `Stop` when
-    /// an earlier run left it without a server that answers.
+    /// The first step: `Check` when the node is still to be upgraded, `Join` when it runs the target already, `Stop` when an
+    /// earlier run left it without a server that answers.
     pub begin: Step,
-    /// Whether an earlier attempt may have left it out of service.
+    /// Whether an earlier attempt may have left the node out of service.
     pub open: bool,
 }
 
@@ -461,8 +461,7 @@ pub(crate) fn note<'a>(record: &'a [Entry], name: &str, wanted: &str) -> Option<
     found.filter(|value| !value.is_null())
 }
 
-/// The same record with nothing in it that is not needed to resume: what was last begun and last done on each node,
-/// and the last note of each kind.
+/// `record`, reduced to what a resume needs: what was last begun and last done on each node, and the last note of each kind.
 pub(crate) fn compact(record: &[Entry]) -> Vec<Entry> {
     let superseded = |at: usize, entry: &Entry| {
         record[at + 1..].iter().any(|later| match (entry, later) {

@@ -8,7 +8,7 @@ use crate::upgrade::Target;
 struct Node {
     /// A server process lives, whether or not it answers.
     process: bool,
-    /// It answers.
+    /// The server answers.
     running: bool,
     version: u8,
     installed: u8,

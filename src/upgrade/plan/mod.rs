@@ -49,7 +49,7 @@ pub struct NodePlan {
     pub provider: Option<String>,
     /// The first step that the node needs; `None` when it runs the target and nothing is left to do.
     pub begin: Option<Step>,
-    /// Whether an earlier run may have left it out of service.
+    /// Whether an earlier run may have left the node out of service.
     #[serde(default)]
     pub half_done: bool,
     /// Whether most transactions begin on this node.
@@ -57,7 +57,7 @@ pub struct NodePlan {
     /// The load balancers that sent it no sessions before, and will not afterwards.
     #[serde(default)]
     pub out_of_service: Vec<String>,
-    /// How it is expected to come back.
+    /// How the node is expected to come back.
     pub transfer: TransferForecast,
     /// For how long the other nodes keep write sets at the present rate, in seconds.
     pub window_seconds: Option<f64>,
@@ -86,7 +86,7 @@ impl UpgradePlan {
         versions.any(|version| version.series() != self.target.version.series())
     }
 
-    /// How long it is expected to take in all, in seconds; `None` where the plan does not say.
+    /// How long the upgrade is expected to take in all, in seconds; `None` where the plan does not say.
     pub(crate) fn expected_seconds(&self) -> Option<f64> {
         #[allow(clippy::cast_precision_loss, reason = "a few nodes, and less than a day")]
         let (turns, watch) = (self.turns().len() as f64, self.watch_seconds as f64);

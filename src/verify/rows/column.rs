@@ -51,9 +51,9 @@ pub(crate) struct Column {
     /// Equal on two nodes when equal values have the same text there.
     form: String,
     pub(super) nullable: bool,
-    /// No statement can set it.
+    /// No statement can set the column.
     pub(super) generated: bool,
-    /// An UPDATE that does not name it changes it.
+    /// An UPDATE changes the column even without naming it.
     pub(super) on_update: bool,
 }
 
@@ -97,7 +97,7 @@ impl Column {
         (&self.name, &self.kind, &self.form) == (&other.name, &other.kind, &other.form)
     }
 
-    /// Whether a row can be found by it on every node.
+    /// Whether a row can be found by this column on every node.
     pub(super) fn identifies(&self) -> bool {
         !self.nullable && self.kind != Kind::IsCurrent
     }
@@ -125,7 +125,8 @@ impl Column {
         }
     }
 
-    /// Its arguments of CONCAT_WS. That leaves NULL out, and a string may hold the separator, so each says first what follows.
+    /// The column's arguments to CONCAT_WS. That function skips NULL, and a string may contain the separator, so a NULL flag or a
+    /// length comes first.
     pub(super) fn in_row(&self) -> String {
         let (name, exact) = (self.quoted(), self.exact());
         match (&self.kind, self.nullable) {
@@ -178,7 +179,7 @@ impl Column {
         format!("{} = {}", if by_number { self.exact() } else { self.quoted() }, self.literal(value))
     }
 
-    /// The condition that it has this value and no other.
+    /// The condition that the column has this value and no other.
     pub(super) fn equals_exactly(&self, value: &str) -> String {
         match self.kind {
             Kind::String { charset: Some(_), .. } => {

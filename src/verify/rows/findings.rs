@@ -22,13 +22,13 @@ pub enum RowVerdict {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Position {
-    /// Nothing of it counts yet.
+    /// Nothing of the table counts as read yet.
     #[default]
     Start,
     /// Up to and with this key.
     After {
         key: Vec<String>,
-        /// The columns and the index that it was read by.
+        /// The columns and the index by which the table was read.
         order: String,
     },
     /// To its end, or until too many rows differed.
@@ -103,7 +103,7 @@ impl RowDifference {
         self.groups[0].len() * 2 > self.groups.iter().map(Vec::len).sum()
     }
 
-    /// About how much memory it takes.
+    /// About how much memory the difference takes.
     fn bytes(&self) -> usize {
         let values = self.values.iter().flatten().chain(&self.key).map(|(name, value)| name.len() + value.len() + 64);
         500 + values.chain(self.repair.iter().map(|repair| repair.sql.len())).sum::<usize>()
@@ -114,19 +114,19 @@ impl RowDifference {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableRows {
     pub table: TableName,
-    /// Its engine, where Galera does not replicate that.
+    /// The table's engine, if Galera does not replicate it.
     pub not_replicated: Option<String>,
-    /// How far it was read.
+    /// How far the table was read.
     pub position: Position,
     /// The rows that were compared.
     pub rows: u64,
-    /// How many it has, by the statistics.
+    /// The table's row count according to the statistics.
     pub expected: u64,
     /// The rows that differ.
     pub differences: Vec<RowDifference>,
-    /// So many differ that the rest was not read.
+    /// So many rows differ that the rest was not read.
     pub more: bool,
-    /// Why no statement can repair it.
+    /// Why no statement can repair the table.
     pub no_statements: Option<String>,
     /// What was not compared, and why.
     pub unknown: Vec<String>,
@@ -194,7 +194,7 @@ impl RowComparison {
         }
     }
 
-    /// Whether it can be what this program wrote.
+    /// Whether this program could have written the comparison.
     pub(crate) fn is_well_formed(&self) -> bool {
         let mut differences = self.tables.iter().flat_map(|table| &table.differences);
         differences.all(|row| row.groups.len() > 1 && row.groups.len() == row.copies.len())

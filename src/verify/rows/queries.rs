@@ -17,7 +17,7 @@ pub(crate) struct Range {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Selection<'a> {
     Range(&'a Range),
-    /// Those whose key has a checksum that begins with one of these texts, which are of one length.
+    /// The rows whose key has a checksum that begins with one of these texts, which all have the same length.
     Buckets(&'a [String]),
     Keys(&'a [Key]),
 }

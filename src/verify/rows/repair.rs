@@ -67,7 +67,7 @@ fn insert(shape: &Shape, row: &[Option<String>], copies: usize) -> Result<String
     Ok(format!("INSERT INTO {} ({}) VALUES {rows}", shape.table.quoted(), names.join(", ")))
 }
 
-/// It changes nothing once the application has written these columns again.
+/// An UPDATE that repairs the row. It changes nothing once the application has written these columns again.
 fn update(
     shape: &Shape,
     key: &Key,

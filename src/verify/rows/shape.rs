@@ -18,7 +18,7 @@ pub(crate) struct KeyPart {
 pub(crate) struct NodeTable {
     pub(crate) engine: String,
     pub(crate) versioned: bool,
-    /// It names its ROW START and ROW END itself.
+    /// The table names its ROW START and ROW END itself.
     pub(crate) declares_period: bool,
     pub(crate) columns: Vec<Column>,
     /// The unique indexes in the server's order, which has the primary key first.

@@ -72,9 +72,9 @@ impl Mismatch {
 pub(crate) enum Judgement {
     Equal,
     Different(Mismatch),
-    /// It stands still, but not for long enough yet.
+    /// The row is not changing, but has not been stable for long enough yet.
     Waiting,
-    /// It is being written, and the nodes have not shown the same value yet.
+    /// The row is being written, and the nodes have not shown the same value yet.
     Changing,
     Unknown,
 }
