@@ -1,4 +1,4 @@
-//! A run and the journal's record of files: whether it may begin, and what it records.
+//! Checks that a run's migration files can be recorded in the journal, and decides which of them the run records as applied.
 
 use serde_json::{Value, json};
 
@@ -13,10 +13,10 @@ use crate::plan::files::progress::{Reached, records};
 use crate::plan::{Method, Plan};
 use crate::run::{Outcome, RunKind, RunState, State};
 
-/// Rows of the lease, the run and its last step, which are in one write set with the records.
+/// The rows of the lease, the run and its last step. They share a write set with the file records, so they count for its size.
 const OTHER_ROWS: usize = 4;
 
-/// Sees that the files can be recorded, and that nobody has applied one of them since the plan was made.
+/// Refuses the run if its file records exceed `wsrep_max_ws_rows`, or if another run has applied one of the files since planning.
 pub(super) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Result<(), Failure> {
     if files.all.is_empty() {
         return Ok(());
@@ -36,9 +36,9 @@ pub(super) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Re
     }
 }
 
-/// What a run records that ends in this way. One that stays open records nothing yet.
+/// The file records to write for a run with this outcome. A run that stays open records nothing yet.
 pub(super) fn at_the_end(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
-    // No rollback takes back the chunks that were committed.
+    // Committed chunks are never rolled back, so a started backfill leaves its file partly applied.
     let has_changed_rows =
         plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rows) && state.method.sent();
     match outcome {
@@ -49,7 +49,7 @@ pub(super) fn at_the_end(plan: &Plan, state: &State, outcome: Outcome) -> Vec<Pl
     }
 }
 
-/// Records the files of a plan that has no statement.
+/// Records migration files as applied when their plan has no statement to run.
 ///
 /// # Errors
 /// When the lease cannot be had (exit 3), or the journal cannot be written (exit 4).
@@ -67,7 +67,7 @@ pub(crate) async fn record_files(
     ended.map_err(|error| Failure::new(ExitCode::Unobservable, format!("The files may not be recorded. {error}")))
 }
 
-/// The id of the open run, where the same command has begun it and no process works on it. A job that is retried goes on with it.
+/// The id of an interrupted run of the same migration files, if there is one. A retried job resumes that run.
 pub(crate) async fn earlier_attempt(request: &Request, connector: &Connector, settings: &Settings) -> Option<String> {
     let run = JournalWriter::find_run(connector, settings, RunKind::Apply).await.ok()??.run;
     let files: PlannedFiles = serde_json::from_value(run.plan).ok()?;

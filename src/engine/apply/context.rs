@@ -19,10 +19,10 @@ use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 
-/// How often a node is looked at while something is waited for.
+/// The interval for polling a node while the run waits for it.
 pub(crate) const POLL: Duration = Duration::from_millis(10);
 
-/// Holds nothing that belongs to one method; each driver keeps its own state.
+/// The state that all drivers of a run share. State that belongs to one method stays in that method's driver.
 pub(crate) struct Context<'a> {
     pub(crate) run: ActiveRun<'a>,
     pub(crate) plan: &'a Plan,
@@ -34,12 +34,12 @@ pub(crate) struct Context<'a> {
     pub(crate) request: ToolRequest,
     pub(crate) pacer: Pacer,
     pub(crate) halt: Halt,
-    /// The GTIDs for what runs node by node. They go into the journal.
+    /// The GTIDs reserved for statements that run node by node. They are saved in the journal.
     pub(crate) gtids: Option<Reserved>,
     pub(crate) seconds: Seconds,
-    /// How long the last statement took that ran on one node.
+    /// The duration of the last DDL statement that ran on a single node.
     pub(crate) last_ddl: Duration,
-    /// How long each statement took on each node, for the estimates of later plans.
+    /// The duration of each statement on each node, for the estimates of later plans.
     pub(crate) measured: Vec<Value>,
 }
 
@@ -63,7 +63,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Reports an event, and keeps what it says of a statement's time.
+    /// Reports an event. If the event says that a statement finished, its duration is also kept for later estimates.
     pub(crate) fn report(&mut self, event: Event) {
         match &event {
             Event::DdlFinished { node, statement, seconds, error: None, .. } => {
@@ -82,17 +82,16 @@ impl<'a> Context<'a> {
         self.run.reporter.hint(None, text);
     }
 
-    /// The name of a node, for events.
     pub(crate) fn name(&self, node: usize) -> String {
         self.nodes.name(node)
     }
 
-    /// A session for looking at a node.
+    /// The monitoring session of a node.
     pub(crate) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
         self.nodes.observer(node).await
     }
 
-    /// The quoted name of a table in the journal's database, which is made where it is missing.
+    /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
     pub(crate) async fn own_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
         let table = format!("{}.{name}", self.run.writer.database());
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
@@ -101,7 +100,7 @@ impl<'a> Context<'a> {
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
                 session.execute(&create, Some(Duration::from_secs(60))).await?;
                 session.close().await;
-                // A trigger on another node may write to it at once.
+                // Wait until every node has the table: a trigger on another node may write to it at once.
                 for node in self.nodes.others() {
                     self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
                 }
@@ -111,17 +110,16 @@ impl<'a> Context<'a> {
         Ok(table)
     }
 
-    /// The statements of the pass.
     pub(crate) fn statements(&self) -> Vec<&'a PlannedStatement> {
         self.plan.statements_of(self.pass)
     }
 
-    /// A statement by its place in the pass.
+    /// The statement at this zero-based position of the current pass.
     pub(crate) fn statement(&self, place: usize) -> Option<&'a PlannedStatement> {
         self.statements().get(place).copied()
     }
 
-    /// A statement's index, what is sent for it, and what goes before it in the same session: `; USE db; SET ...`.
+    /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup (`; USE db; SET ...`).
     pub(crate) fn text(&self, place: usize, direction: Direction) -> Option<(usize, String, String)> {
         let statement = self.statement(place)?;
         let sql = match direction {
@@ -136,20 +134,18 @@ impl<'a> Context<'a> {
             before.push_str(&format!("; USE {}", quote_name(database)));
         }
         for set in &statement.source.session {
-            // A comment may end the line.
+            // The SET may end in a line comment, so the next statement starts on a new line.
             before.push_str(&format!("\n; {}\n; {AS_SENT}", set.trim().trim_end_matches(';')));
         }
         Some((statement.index, sql, before))
     }
 
-    /// Ends all sessions politely.
     pub(crate) async fn close_sessions(&mut self) {
         self.run.stop_sampling().await;
         self.nodes.leave().await;
     }
 }
 
-/// A step that was tried and failed.
 pub(crate) fn failed(text: impl Into<String>) -> Fault {
     Fault::new(FaultKind::Failed, text)
 }
@@ -160,12 +156,12 @@ impl From<ClusterError> for Fault {
     }
 }
 
-/// A step that failed with an error of the server, in words of its own.
+/// A fault with the given message that keeps the number of the server's error.
 pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
     Fault { error: error.number(), ..failed(text) }
 }
 
-/// The answer of an action that may be repeated: where its outcome is unknown, a survey finds it out.
+/// Turns the error of a repeatable action into an answer: `Unsure` if a survey must find out what happened, else `Failed`.
 pub(crate) fn answer(error: ClusterError) -> Answer {
     match error.outcome_unknown() || error.is_not_ready() {
         true => Answer::Unsure(error.to_string()),

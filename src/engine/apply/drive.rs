@@ -1,4 +1,4 @@
-//! The loop between the machine and the world: effects become work, answers and signals become inputs.
+//! The main loop of a run: executes the state machine's effects, and feeds results and signals back to it.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::event::Event;
 use crate::plan::Method;
 use crate::run::{Action, Answer, Command, Effect, Ending, Fault, FaultKind, Input, Machine, Outcome, State};
 
-/// Runs a machine to its end. Also says at which node the first thing went wrong.
+/// Runs the state machine to its end. Returns the ending, and the node at which the first fault occurred.
 pub(crate) async fn drive(
     executor: &mut Executor<'_>,
     machine: &mut Machine,
@@ -28,7 +28,7 @@ pub(crate) async fn drive(
         let command = match effects.pop() {
             Some(Effect::End(ending)) => return (ending, stopped_at),
             Some(Effect::Do(command)) => command,
-            // Nothing runs that could be cancelled; and without an effect there is nothing to wait for.
+            // No action is running that could be cancelled, and without an effect there is nothing to wait for.
             Some(Effect::Cancel(_)) | None => {
                 let text = "The run stopped without saying why.".to_owned();
                 return (Ending { outcome: Outcome::Unknown, text, error: None, left: Vec::new() }, stopped_at);
@@ -42,12 +42,12 @@ pub(crate) async fn drive(
     }
 }
 
-/// The node that an action is about, or else the one that is out of rotation meanwhile.
+/// The node to blame if this action fails: the action's own node, or else the one that is out of rotation.
 fn at(state: &State, action: &Action) -> Option<usize> {
     action.node().or_else(|| state.nodes.iter().position(|node| !node.in_service()))
 }
 
-/// Journals, acts, and listens meanwhile for signals and for the loss of the lease.
+/// Journals an action and executes it, while listening for signals and for the loss of the lease.
 async fn carry_out(
     executor: &mut Executor<'_>,
     machine: &mut Machine,
@@ -63,7 +63,7 @@ async fn carry_out(
         }
     }
     let state = machine.state().clone();
-    // If the run waits, the journal says exactly where it stands. Between chunks it has the intent of their action.
+    // If the run pauses at this checkpoint, it journals its exact state. Between chunks the action's intent entry suffices.
     executor.cx.pacer.entry =
         matches!(action, Action::Checkpoint(_)).then(|| body(&state, &executor.turns.out, executor.cx.gtids));
     let (hangup, halt) = (executor.cx.pacer.hangup.clone(), executor.cx.halt.clone());
@@ -81,7 +81,7 @@ async fn carry_out(
                 answer = &mut work => break answer,
                 text = &mut lost => return machine.step(Input::LeaseLost(text)),
                 cause = halt.asked() => {
-                    // It comes from a checkpoint, so nothing runs that would have to be ended.
+                    // A halt comes from a checkpoint, so no statement is running that would have to be killed.
                     machine.step(Input::Interrupt(cause));
                     break Answer::Cancelled;
                 }
@@ -96,7 +96,7 @@ async fn carry_out(
                     }
                     if asked.is_empty() {
                         if let Action::Begin { .. } = action {
-                            // It may wait for clients who came while a balancer had lost the drain.
+                            // `Begin` may be waiting for clients that connected while a balancer had lost the drain.
                             stop.ask();
                         }
                         continue;
@@ -128,17 +128,17 @@ async fn carry_out(
     let effects = machine.step(Input::Answer(id, answer));
     verified(&mut executor.cx, machine.state(), &action, pass);
     if let Action::Toi { .. } = action {
-        // What the server said of a statement that no schema shows is known from here only.
+        // Journal the server's answer: for a statement that changes no visible schema, a survey cannot recover it.
         let body = body(machine.state(), &executor.turns.out, executor.cx.gtids);
         executor.cx.run.writer.write_behind("toi_answered", body).await;
     }
     effects
 }
 
-/// Reports that schemas were compared and found to be as planned. `before` is the pass of before the last answer.
+/// Reports a `Verified` event if the last action confirmed the planned schema. `before` is the pass before that action.
 fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize) {
     if state.pass > before {
-        // The survey after a pass saw every node hold every statement of it.
+        // The pass has advanced, so the survey found all its statements applied on every node.
         let nodes = cx.plan.nodes.clone();
         let Some(pass) = cx.plan.passes.get(before).filter(|pass| pass.method != Method::Rows) else { return };
         let statements = pass.statements.len();
@@ -150,7 +150,7 @@ fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize)
     }
 }
 
-/// Finds out what must be in the journal before an action: what to put back, and which GTIDs it uses.
+/// Collects what the journal must hold before an action runs: the balancer state to restore, and the reserved GTIDs.
 async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Answer> {
     let Executor { cx, turns, .. } = executor;
     let is_of_trigger =
@@ -166,7 +166,7 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     }
 }
 
-/// Writes the intent. The input that is to be given instead of an answer when that fails.
+/// Writes an action's intent to the journal. On failure, returns the input to give the state machine instead of acting.
 async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
     prepare(executor, state, action).await.map_err(|answer| Input::Answer(0, answer))?;
     let started = Instant::now();
@@ -176,8 +176,8 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     match written {
         Ok(()) => Ok(()),
         Err(JournalError::Lost(text)) => Err(Input::LeaseLost(text)),
-        // Without the intent in the journal the action must not happen. What is under way is still finished:
-        // a node that is out of rotation is a worse state than one whose return was not written down.
+        // An action must not run unless its intent is journalled. Actions that finish work in progress run anyway: a node left
+        // out of rotation is worse than a return that was not recorded.
         Err(error @ JournalError::Unwritable(_)) => match action {
             Action::Release { .. }
             | Action::Kill { .. }
@@ -194,7 +194,7 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     }
 }
 
-/// What another process needs to go on.
+/// The body of a journal entry: everything that another process needs to resume the run.
 pub(crate) fn body(state: &State, rotation: &BTreeMap<String, FleetSaved>, gtids: Option<Reserved>) -> Value {
     json!({ "state": state.record(), "rotation": rotation, "gtids": gtids })
 }

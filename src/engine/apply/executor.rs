@@ -27,7 +27,7 @@ impl<'a> Executor<'a> {
         Self { cx, turns: Turns::default(), rsu: Rsu::default(), surveyor: Surveyor::default() }
     }
 
-    /// Does one action.
+    /// Executes one action of the state machine.
     pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         let Self { cx, turns, rsu, surveyor } = self;
         cx.pass = state.pass;
@@ -86,13 +86,13 @@ impl<'a> Executor<'a> {
     }
 }
 
-/// Whether no node has a statement of the pass yet, and the first one is to get it.
+/// Whether the pass is about to start: the run goes forward, and no node has any of its statements yet.
 fn begins(state: &State) -> bool {
     state.goal == Goal::Forward && state.all_hold(0)
 }
 
-/// Before the first node gets a statement, the steps before it run, backfills catch up with the clients, and the rows are asked what the
-/// plan could not ask them: for a roll once its triggers are there.
+/// Prepares a pass before its first node: runs the session steps, replays backfills on client writes, and runs deferred row
+/// checks. A guarded roll does the last two only once its guards exist. Returns `Some` on failure.
 async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
     if !begins(state) {
         return None;
@@ -113,7 +113,7 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer
     }
 }
 
-/// Waits for the sessions that would block a statement. A fence goes up only after that, so that it is up for a moment.
+/// Waits for sessions that would block a TOI statement, then fences writes for the last replay. This order keeps the fence short.
 async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) || !write_watch::has_last_moment(cx) {

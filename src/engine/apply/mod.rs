@@ -35,11 +35,8 @@ use nodes::Nodes;
 use step::{binlog, verify_rows, write_watch};
 use tool_request::ToolRequest;
 
-/// Opens the balancers, and sees that they can be used where the plan takes nodes out of rotation. The plan's order of
-/// nodes becomes the one in which they are best drained. Changes nothing.
-///
-/// # Errors
-/// The balancer that cannot be used, or a consent that is missing.
+/// Opens the balancers and, if the plan drains nodes, checks them and sorts the plan's nodes into the best drain order. Changes
+/// nothing in the cluster. Fails if a balancer is unusable or a consent is missing.
 pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settings) -> Result<Fleet, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), plan.policy.min_serving)?;
     if usable(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
@@ -48,8 +45,7 @@ pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settin
     Ok(fleet)
 }
 
-/// Sees that the balancers can be used where the plan takes nodes out of rotation. Whether it does. `way_out` is called where
-/// a consent is missing.
+/// Checks the balancers if the plan drains nodes, and returns whether it does. `way_out` is the hint for a missing consent.
 pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
     let rolls = plan.rolls();
     if rolls {
@@ -63,18 +59,12 @@ pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<
     Ok(rolls)
 }
 
-/// Sees that no other run is open, before anything else is looked at.
-///
-/// # Errors
-/// The run that is open, what became of it, and the command that ends it (exit 3).
+/// Refuses to start (exit 3) while another run is open. The refusal names that run and the command that ends it.
 pub(crate) async fn may_begin(connector: &Connector, settings: &Settings) -> Result<(), Failure> {
     refuse_open(connector, settings, |_| false).await
 }
 
-/// Runs a plan from its beginning to its end.
-///
-/// # Errors
-/// When it cannot begin; nothing was changed then. How a run that began has ended is in the [`Ending`].
+/// Runs a plan. `Err` means that it could not start and nothing was changed; otherwise the [`Ending`] has the outcome.
 pub async fn apply(
     plan: Plan,
     connector: &Connector,
@@ -85,10 +75,7 @@ pub async fn apply(
     apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
-/// The same with a window, holds or a throttle.
-///
-/// # Errors
-/// As [`apply`].
+/// Like [`apply`], with a maintenance window, holds or a throttle.
 pub async fn apply_paced(
     plan: Plan,
     pacing: Pacing,
@@ -100,7 +87,7 @@ pub async fn apply_paced(
     begin((plan, pacing), connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
-/// The same for a client. `around` is the run of the migration tool, which holds the lease.
+/// Like [`apply`], for a client of `schema migrate`. `around` is the enclosing run, which holds the lease.
 pub(super) async fn apply_for(
     plan: Plan,
     connector: &Connector,
@@ -123,7 +110,7 @@ async fn begin(
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     if plan.passes.iter().any(|pass| !matches!(pass.method, Method::Toi | Method::Rows)) {
-        // From here on it counts who is connected to a node.
+        // A drain counts the connections to a node, so close our own pooled sessions.
         connector.close_kept_sessions().await;
     }
     let fleet = balancers(&mut plan, connector, settings).await?;
@@ -165,7 +152,7 @@ async fn begin(
     Ok(go(executor, machine, "apply", Vec::new(), signals).await)
 }
 
-/// Drives a run to its end, and writes down how it ended. `left` is what was left to do of one that was taken over.
+/// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
 pub(super) async fn go(
     mut executor: Executor<'_>,
     mut machine: Machine,
@@ -176,7 +163,7 @@ pub(super) async fn go(
     let plan = executor.cx.plan;
     let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
     executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
-    // A user who was not prompted has not seen what is left to do.
+    // Print the remaining statements, because a user who was not prompted has not seen them.
     for statement in left {
         executor.cx.hint(format!("left to do: {statement}"));
     }
@@ -235,7 +222,7 @@ pub(super) async fn go(
     ending
 }
 
-/// Runs what stands after the last statement, and takes away what the run had beside its passes. Where that fails the run stays open.
+/// Runs the session steps after the last statement, and removes watches and saved session state. On failure the run stays open.
 async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
     if ending.outcome == Outcome::Done
         && goal != Goal::Back

@@ -11,7 +11,7 @@ pub(crate) struct Nodes {
     pub(crate) all: Vec<Node>,
     /// The node that gets row changes, and statements for all nodes.
     pub(crate) writer: usize,
-    /// One session for looking at each node, made when it is needed.
+    /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
 }
 
@@ -24,17 +24,14 @@ impl Nodes {
         Ok(Self { connector, all, writer, observers })
     }
 
-    /// All nodes but the writer.
     pub(crate) fn others(&self) -> Vec<usize> {
         (0..self.len()).filter(|node| *node != self.writer).collect()
     }
 
-    /// A new session with the writer.
     pub(crate) async fn on_writer(&self) -> Result<Session, ClusterError> {
         self.session(self.writer).await
     }
 
-    /// The session for looking at the writer.
     pub(crate) async fn writer_observer(&mut self) -> Result<&mut Session, ClusterError> {
         self.observer(self.writer).await
     }
@@ -47,12 +44,11 @@ impl Nodes {
         self.all[node].name.clone()
     }
 
-    /// A new session with a node, for work on it.
     pub(crate) async fn session(&self, node: usize) -> Result<Session, ClusterError> {
         self.connector.session(&self.all[node]).await
     }
 
-    /// The session for looking at a node.
+    /// The monitoring session of a node. It is reopened if it has broken.
     pub(crate) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
         if !self.observers[node].as_ref().is_some_and(Session::is_usable) {
             self.observers[node] = None;
@@ -70,12 +66,12 @@ impl Nodes {
         last_committed(self.observer(node).await?).await
     }
 
-    /// The same of all nodes at once.
+    /// `wsrep_last_committed` of all nodes, read concurrently.
     pub(crate) async fn all_last_committed(&mut self) -> Vec<Result<u64, ClusterError>> {
         self.on_all(async |_, session| last_committed(session).await).await
     }
 
-    /// Looks at all nodes at once, each with its number.
+    /// Runs `look` on the monitoring sessions of all nodes concurrently. It gets the node's number too.
     pub(crate) async fn on_all<T>(
         &mut self,
         look: impl AsyncFn(usize, &mut Session) -> Result<T, ClusterError>,
@@ -92,7 +88,7 @@ impl Nodes {
         .await
     }
 
-    /// Closes a client's session. One that has left by itself is closed.
+    /// Kills a client's connection. One that is already gone counts as success.
     pub(crate) async fn close_session(&mut self, node: usize, thread: u64) -> Result<(), ClusterError> {
         match self.observer(node).await?.query_all(&format!("KILL CONNECTION {thread}")).await {
             Err(error) if error.code() != Some(server_error::NO_SUCH_THREAD) => Err(error),
@@ -100,7 +96,7 @@ impl Nodes {
         }
     }
 
-    /// Ends the sessions for looking politely.
+    /// Closes the monitoring sessions.
     pub(crate) async fn leave(&mut self) {
         for session in self.observers.iter_mut().filter_map(Option::take) {
             session.close().await;
@@ -110,6 +106,6 @@ impl Nodes {
 
 async fn last_committed(session: &mut Session) -> Result<u64, ClusterError> {
     let status = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_last_committed'").await?;
-    // A node outside of every component says -1.
+    // A node outside every cluster component reports -1, which is read as 0.
     Ok(status.first().and_then(|row| row.get(1).ok()).unwrap_or_default())
 }

@@ -1,5 +1,5 @@
-//! What a run under `schema migrate` has of its client. Statements in TOI go out in that client's session: its account
-//! is the definer of what it makes, its locks do not stand in its own way, and the answer is the server's own.
+//! The link between a run under `schema migrate` and its client. TOI statements are sent in the client's own session: its account
+//! becomes the definer, its own locks do not block it, and it gets the server's real answer.
 
 use std::sync::{Arc, PoisonError};
 
@@ -22,7 +22,6 @@ impl ClientSession {
         Self { node: node.to_owned(), backend, answer: Slot::default() }
     }
 
-    /// The node that the session is with.
     pub(crate) fn node(&self) -> &str {
         &self.node
     }
@@ -32,8 +31,7 @@ impl ClientSession {
         self.answer.take()
     }
 
-    /// The client's account, and the collation of its literals, quoted. `None` where its statements are in another character set
-    /// than those of the run.
+    /// The client's account and its quoted `collation_connection`. `None` if the client's character set is not UTF-8.
     pub(crate) async fn identity(&self) -> Result<Option<(String, String)>, ClusterError> {
         let sql = "SELECT CURRENT_USER(), QUOTE(@@collation_connection), @@character_set_client LIKE 'utf8%'";
         let rows = self.backend.lock().await.values(sql).await.map_err(|error| self.broken(&error))?;
@@ -49,12 +47,12 @@ impl ClientSession {
         ClusterError::Interrupted { node: self.node.clone(), why: error.to_string() }
     }
 
-    /// Sends a statement, and waits for the answer.
+    /// Executes a TOI statement in the client's session, and keeps the server's reply for the client.
     pub(crate) async fn execute(&self, sql: &str) -> Result<(), ClusterError> {
         let broken = |error: std::io::Error| self.broken(&error);
         let mut backend = self.backend.lock().await;
-        // Whatever the client has set, the last word on whether the statement reaches the others is had here. And what ends a
-        // statement on one node ends it on no other.
+        // Check that the client has not switched replication or TOI off. Also lift its `max_statement_time`, which would end the
+        // statement on one node only.
         let state = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', @@SESSION.max_statement_time";
         let rows = backend.values(state).await.map_err(broken)?;
         let value = |column: usize| rows.first().and_then(|row| row.get(column)?.as_deref());
@@ -88,32 +86,32 @@ impl ClientSession {
     }
 }
 
-/// For whom a plan runs, where that is a client of a migration tool.
+/// What a run needs to know about the `schema migrate` client that it works for. The default is for a run without one.
 #[derive(Default)]
 pub(crate) struct ToolRequest {
-    /// What goes to all nodes is sent in this session.
+    /// The client's session, in which TOI statements are sent.
     pub(crate) client: Option<ClientSession>,
-    /// Sessions that wait for the run, by node and thread: they are no clients that a drain waits for.
+    /// The node and thread id of sessions that a drain must not wait for: the run's own, and those that wait for the run.
     pub(crate) aside: Vec<(String, u64)>,
-    /// The client gets the error of a change of rows, and decides: nothing is left to be resumed.
+    /// A failed row change ends the run instead of leaving it resumable: the client gets the error and decides.
     pub(crate) takes_errors: bool,
-    /// Unless a statement has changed some of its rows, and would change them once more if it began again.
+    /// A failed statement has committed chunks that a restart would change twice. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
     /// The SET that gives the run's session the variables of the client's, for a change of rows.
     pub(crate) values: Option<String>,
-    /// What that change leaves for the client's session.
+    /// Receives the result of the row change, to be passed on to the client's session.
     pub(crate) rows_left: Slot<RowsLeft>,
 }
 
-/// What a change of rows would have left in the client's own session.
+/// The variables and row counts that a row change would have left in the client's own session.
 pub(crate) struct RowsLeft {
     pub(crate) values: SavedValues,
     pub(crate) changed: u64,
-    /// With those that an UPDATE found as it wants them.
+    /// The rows matched, including those that an UPDATE did not need to change.
     pub(crate) matched: u64,
 }
 
-/// A place in which a run leaves something for whoever began it.
+/// A shared cell in which a run leaves a result for its caller.
 pub(crate) struct Slot<T>(Arc<std::sync::Mutex<Option<T>>>);
 
 impl<T> Slot<T> {

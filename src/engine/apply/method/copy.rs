@@ -1,4 +1,5 @@
-//! The methods that fill a copy while clients work, and swap it in. `run/method/copy.rs` decides on the order for all of them.
+//! The methods that fill a copy while clients work, and swap it in: shadow column and pt-osc. `run/method/copy.rs` orders the
+//! steps.
 
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
@@ -7,7 +8,7 @@ use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::run::Answer;
 
-/// The driver that the pass needs. There is none where the journal does not hold the statement.
+/// The driver for the pass's copy: a shadow column or pt-osc. There is none if the journal does not hold the statement.
 enum Driver<'a> {
     Column(ShadowColumnDriver<'a>),
     Table(PtOsc<'a>),
@@ -17,7 +18,7 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
     ShadowColumnDriver::of(cx).map(Driver::Column).or_else(|| PtOsc::of(cx).map(Driver::Table))
 }
 
-/// Fills the copy, and sees that it is whole.
+/// Fills the shadow column or table copy, and verifies that it is complete.
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.fill(cx).await,
@@ -26,7 +27,7 @@ pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     }
 }
 
-/// Swaps the copy in on all nodes at once. A swap that has happened already is done.
+/// Swaps the copy in on all nodes at once. Succeeds if the swap has already happened.
 pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.swap(cx).await,
@@ -35,7 +36,7 @@ pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
     }
 }
 
-/// Removes what the copy has left.
+/// Drops the triggers, tables or hidden column left over from the copy.
 pub(crate) async fn tidy(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.tidy(cx).await,
@@ -44,7 +45,7 @@ pub(crate) async fn tidy(cx: &mut Context<'_>) -> Answer {
     }
 }
 
-/// Whether the copy was swapped in on a node, and the old one is still there.
+/// Whether the copy was swapped in on a node, and the old column or table is not yet dropped.
 pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
     match driver(cx) {
         Some(Driver::Column(column)) => column.is_swapped(cx, node).await,
@@ -53,7 +54,7 @@ pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool
     }
 }
 
-/// What is left of the copy, in words; `None` when nothing is.
+/// Describes the leftovers of the copy for a message; `None` if there are none.
 pub(crate) async fn left(cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
     match driver(cx) {
         Some(Driver::Column(column)) => column.left(cx).await,

@@ -1,4 +1,4 @@
-//! One driver for each method: what it does on the nodes. `run/method` has the files that decide on the order.
+//! One driver for each method: the work that it does on the nodes. The order of the steps is decided in `run/method`.
 
 pub(super) mod backfill;
 pub(super) mod copy;

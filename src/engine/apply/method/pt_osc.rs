@@ -1,9 +1,8 @@
-//! PT-OSC: Percona Toolkit's tool fills a second table, this program looks whether it is whole,
-//! swaps the two in one TOI statement, and clears away.
+//! PT-OSC: pt-online-schema-change fills a second table. This program verifies the copy, swaps it in by TOI, and cleans up.
 //!
-//! The tool is never let near the table's own name, so a tool that lost its master can do no harm: all that it leaves
-//! is a second table and triggers, and `tidy` removes those. When it is interrupted it leaves them by itself as well
-//! (its source: "Not dropping triggers because the tool was interrupted").
+//! The tool never renames the original table, so it does no harm if this process dies: it leaves only a second table and
+//! triggers, which `tidy` removes. It also leaves them when it is interrupted (its source: "Not dropping triggers because the
+//! tool was interrupted").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,18 +26,18 @@ use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::without_secrets;
 
-/// How often it is looked whether the tool has logged in.
+/// The interval for polling the sessions and leftovers of pt-osc.
 const LOOK: Duration = Duration::from_millis(100);
-/// The tool waits for a quieter moment when more threads run than this, or twice as many as at its start.
+/// pt-osc pauses when `Threads_running` exceeds this, or twice its value at the start if that is more.
 const BUSY_THREADS: u64 = 25;
 /// The most rows of a chunk where the server limits write sets: the default of the tool.
 const LIMITED_CHUNK: u64 = 1_000;
 /// Under load, CREATE TRIGGER can fail with a syntax error in the sound trigger that was made just before (seen on 10.11.19).
 const TRIGGER_MISREAD: &str = "has an error in its body";
 const TRIGGER_MISSING: &str = "has not made all triggers";
-/// How often the tool is started where its triggers fail. It has copied no row by then.
+/// How often pt-osc is started if its triggers fail. It has copied no row by then.
 const STARTS: usize = 5;
-/// How long the sessions of a tool may take to end once they were killed: a chunk is rolled back first.
+/// How long killed pt-osc sessions may take to end. A running chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
 /// The driver of PT-OSC, for one statement.
@@ -50,14 +49,14 @@ pub(crate) struct PtOsc<'a> {
 }
 
 impl<'a> PtOsc<'a> {
-    /// `None` where the pass has another method.
+    /// The driver for the current pass; `None` if the pass does not use pt-osc.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let statement = cx.statement(0)?;
         let copy = statement.copy.as_ref()?;
         Some(Self { statement: statement.index, copy, names: Names::of(cx.run.id(), copy) })
     }
 
-    /// Has the tool fill the second table, and looks whether it is whole.
+    /// Runs pt-osc to fill the second table, then verifies that the copy is complete.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
         let &Self { statement, copy, ref names } = self;
         if copy.alter.is_empty() {
@@ -70,8 +69,8 @@ impl<'a> PtOsc<'a> {
             Ok(source) => source,
             Err(fault) => return Answer::Failed(fault),
         };
-        // The last node is the writer: there a row that both the tool and the application want is waited for. On any
-        // other node the later one of the two would fail at certification.
+        // Run the tool on the last node, the writer. There a row conflict with the application is a lock wait; on any other node
+        // the later transaction would fail certification.
         let node = cx.nodes.len() - 1;
         let started = Instant::now();
         let mut copied = run_tool(cx, node, statement, copy, names, &source).await;
@@ -95,12 +94,12 @@ impl<'a> PtOsc<'a> {
         whole(cx, node, copy, names, &source).await.map_or_else(Answer::Failed, |()| Answer::Done)
     }
 
-    /// Swaps the table and its copy everywhere. A swap that has happened already is done.
+    /// Swaps the table and its copy on all nodes. Succeeds if the swap has already happened.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
         let &Self { statement, ref names, .. } = self;
         let there = async {
             let observer = cx.nodes.writer_observer().await?;
-            // The copy was made through another node, and may still be on its way.
+            // The copy was made through another node, so wait until this one has applied it.
             observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             traces(observer, names).await
         };
@@ -112,7 +111,7 @@ impl<'a> PtOsc<'a> {
             }
             Ok(_) => {}
         }
-        // A table without statistics is read by the wrong key until the server has counted.
+        // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
         toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
     }
 
@@ -122,7 +121,7 @@ impl<'a> PtOsc<'a> {
         Ok(traces(cx.observer(node).await?, names).await?.swapped())
     }
 
-    /// What of a copy is still there, in words; `None` when nothing is.
+    /// Names a node that still has sessions, triggers or tables of the copy; `None` if no node has.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
         let names = &self.names;
         let left = all_traces(&mut cx.nodes, names).await?;
@@ -130,7 +129,7 @@ impl<'a> PtOsc<'a> {
         Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", cx.name(node))))
     }
 
-    /// Removes what a copy has left, and sees that nothing is.
+    /// Ends the sessions of pt-osc, drops its triggers and tables, and verifies that they are gone.
     pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
         let names = &self.names;
         match try_tidy(cx, names).await {
@@ -151,7 +150,7 @@ impl<'a> PtOsc<'a> {
     }
 }
 
-/// The table as the copy finds it, and what of the migration's session holds for the copy.
+/// The table's definition before and after the change, and the migration's session settings that apply to the copy.
 struct Source {
     before: Arc<Table>,
     after: Arc<Table>,
@@ -161,7 +160,7 @@ struct Source {
 }
 
 impl Source {
-    /// Looks at the table and the session. An error also where they do not allow a copy.
+    /// Reads the table's definition and the session settings. Fails if the `sql_mode` or existing rows rule out a copy.
     async fn read_table(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
         let (_, _, before) = cx.text(0, Direction::Forward).ok_or_else(|| failed(NOT_KEPT))?;
         let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
@@ -185,7 +184,7 @@ impl Source {
         Values { before: &self.before, after: &self.after }
     }
 
-    /// What goes before a question to the rows.
+    /// The session setup for row checks: the migration's `sql_mode`.
     fn session(&self) -> String {
         format!("; SET SESSION sql_mode = '{}'", self.sql_mode)
     }
@@ -217,7 +216,7 @@ async fn run_tool(
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
     let most = cx.observer(node).await?.query("SELECT @@GLOBAL.wsrep_max_ws_rows").await?.scalar::<u64>()?;
     if let Some(most) = most.filter(|most| *most > 0) {
-        // A size of its own ends the tool's search for one. The estimate of a chunk's rows may be half of the truth.
+        // A fixed size turns off the tool's auto-sizing. Use half the limit: a chunk may have twice its estimated rows.
         arguments.push(format!("--chunk-size={}", (most / 2).clamp(1, LIMITED_CHUNK)));
     }
     let dsn = format!("D={},t={}", copy.database, copy.table);
@@ -254,7 +253,7 @@ async fn run_tool(
             () = sleep_until(look), if !registered => {
                 look = Instant::now() + LOOK;
                 let observer = cx.observer(node).await?;
-                // Both sessions are there: it needs to log in no more.
+                // Both sessions of the tool are open, so its credentials can be erased.
                 if traces(observer, names).await?.sessions.len() >= 2 {
                     registered = true;
                     tool.forget_login().map_err(|error| failed(error.to_string()))?;
@@ -265,8 +264,8 @@ async fn run_tool(
     tool.end().await.map_err(|error| failed(error.to_string()))
 }
 
-/// Sees that every node has the tool's three triggers. A node whose applier misreads one logs the error and goes on without it
-/// (seen on 10.11.19): writes on that node would never reach the copy.
+/// Checks that every node has the three triggers of pt-osc. A node whose applier misreads one logs the error and goes on without
+/// it (seen on 10.11.19): writes on that node would never reach the copy.
 async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fault> {
     for node in 0..nodes.len() {
         let observer = nodes.observer(node).await?;
@@ -279,7 +278,7 @@ async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fau
     Ok(())
 }
 
-/// How many threads may run on the node before the tool waits, and whether our session with it is encrypted.
+/// The `Threads_running` limit at which pt-osc pauses on this node, and whether our session with the node uses TLS.
 async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), ClusterError> {
     let observer = cx.observer(node).await?;
     let sets = observer
@@ -293,8 +292,8 @@ async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), 
     Ok((BUSY_THREADS.max(running * 2), !cipher.is_empty()))
 }
 
-/// Looks whether the copy is whole: its triggers are there, its definition is the planned one, no row of the table is
-/// one that the copy would have left out or cut, and in one snapshot each of its columns holds what ALTER TABLE would store.
+/// Verifies the copy before the swap: its triggers exist, its definition is the planned one, no row was skipped or truncated, and
+/// in one snapshot each column holds what ALTER TABLE would store.
 async fn whole(
     cx: &mut Context<'_>,
     node: usize,
@@ -355,13 +354,13 @@ async fn whole(
 async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
     let left = end_sessions(cx, names).await?;
     if left.iter().any(|it| it.old) && left.iter().any(|it| it.new) {
-        // Never drop either while it is not certain which of them is the table.
+        // Drop neither table while it is uncertain which of them holds the live data.
         return Ok(Err(Fault::new(
             FaultKind::Unknown,
             format!("Both {} and {} exist. Check on every node which of them is the table.", names.new, names.old),
         )));
     }
-    // The triggers go first: without the table that they write to, every write of the application would fail.
+    // Drop the triggers first: without the table that they write to, every write of the application would fail.
     let mut dropped = drop_triggers(cx, names, &left).await?;
     if left.iter().any(|it| it.new) {
         log_dropped_triggers(cx, names).await?;
@@ -394,12 +393,12 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     Ok(Ok(()))
 }
 
-/// The tool has made its triggers in TOI, so replicas have them. After a swap they go with the old table; else this removes them.
+/// Logs DROP TRIGGER for replicas, which got the tool's triggers through TOI. After a swap they go with the old table instead.
 async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(), ClusterError> {
     let all = cx.statement(0).and_then(|statement| statement.copy.as_ref()).map(TableCopy::triggers);
     let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
     for trigger in all.iter().flatten() {
-        // One of that name that is still there is somebody else's.
+        // A trigger of that name that still exists belongs to somebody else.
         if triggers::table_of(&mut cx.nodes, writer, &names.database, trigger).await?.is_none() {
             gone.push((names.database.as_str(), trigger.as_str()));
         }
@@ -423,8 +422,8 @@ async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> 
     Ok(dropped)
 }
 
-/// Ends the tool's sessions on every node, and waits until none is left. A tool whose process is dead may still have a
-/// chunk running, and one whose process lives on another host ends with its sessions.
+/// Kills the sessions of pt-osc on every node, and waits until they are gone. A dead tool may still have a chunk running, and a
+/// tool on another host exits when its sessions end.
 async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>, ClusterError> {
     let deadline = Instant::now() + SESSIONS_END_WITHIN;
     let mut denied = None;
@@ -440,7 +439,7 @@ async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>
         for (node, it) in left.iter().enumerate() {
             for thread in &it.sessions {
                 match cx.nodes.connector.kill_connection(&cx.nodes.all[node], *thread).await {
-                    // Also one that is in the middle of a statement in TOI.
+                    // KILL is also denied for a session in the middle of a TOI statement, so keep trying.
                     Err(error) if error.code() == Some(server_error::KILL_DENIED_ERROR) => denied = Some(error),
                     other => other?,
                 }

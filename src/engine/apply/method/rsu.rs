@@ -1,9 +1,8 @@
-//! RSU: the statement on one node is held at a gate, proven, and let go. `turn` has what comes before and after.
+//! RSU on one node: the DDL is held at a gate until RSU is proven, then released. `turn` has the steps before and after.
 //!
-//! The gate is a transaction of ours that has read the table and wrote nothing. Its metadata lock lets the node's
-//! appliers work, and holds the DDL up exactly where it waits for the lock: after RSU began or failed to begin, and
-//! before it has changed anything. There the proof takes its time, and a statement that is not in RSU is ended with
-//! nothing done, however quick it would have been.
+//! The gate is a read-only transaction that has opened the table. Its metadata lock lets the node's appliers work, but stops the
+//! DDL after RSU began or failed to begin, and before it has changed anything. So the proof can take its time, and a statement
+//! that is not in RSU is killed with nothing done, however quick it would have been.
 
 use std::time::Duration;
 
@@ -26,34 +25,32 @@ use crate::sql::without_secrets;
 
 /// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
 const LOCK_WAIT_SECONDS: u64 = 5;
-/// How long a statement may take to get to the gate, or to show that it runs.
+/// How long the DDL may take to reach the gate's metadata lock, or to show that it runs.
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
-/// How often the proof looks.
+/// The polling interval while RSU is being proven.
 const PROOF_POLL: Duration = Duration::from_millis(2);
-/// How often progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
 
-/// What one look at a held statement shows.
+/// The state of the DDL statement in the process list while RSU is being proven.
 enum Held {
-    /// It waits for the gate's lock.
+    /// The statement waits for the gate's metadata lock.
     AtTheGate,
-    /// It does something else.
+    /// The statement runs, and waits for no metadata lock.
     Working,
-    /// It is not there yet, or not any more.
+    /// The statement is not in the process list yet, or not any more.
     Absent,
 }
 
-/// The driver of RSU.
 #[derive(Default)]
 pub(crate) struct Rsu {
     flight: Option<Flight>,
-    /// How often the statement was begun in vain.
+    /// The number of failed attempts to begin the current statement in RSU.
     attempts: u32,
     /// The thread of the statement for which waiting clients were reported.
     waiters_reported: Option<u32>,
 }
 
-/// A statement that was sent in RSU.
+/// A DDL statement in flight: sent to a node in RSU and not yet finished, with the session that holds its gate.
 struct Flight {
     node: Node,
     thread: u32,
@@ -81,7 +78,7 @@ impl Rsu {
         stop: &Stop,
     ) -> Answer {
         let started = Instant::now();
-        // One whose kill was not heard: the survey has seen that nothing runs any more.
+        // Forget an earlier statement whose KILL got no answer: the survey has since seen that it no longer runs.
         self.flight = None;
         let begun = match turns.came_back(cx, node, direction, stop).await {
             Err(fault) => return Answer::Failed(fault),
@@ -99,12 +96,12 @@ impl Rsu {
                     let statement = cx.statement(place).map_or(0, |statement| statement.index);
                     cx.report(Event::Retry { node: cx.name(node), statement, text: fault.text.clone() });
                     self.attempts += 1;
-                    // Commits that were in flight are over by then.
+                    // Let commits in flight finish before the next attempt.
                     sleep(Duration::from_millis(100)).await;
                 }
                 Answer::Begun(begun)
             }
-            // What was sent and could not be watched may be anywhere. A node that has lost the others for a moment gets it again.
+            // The statement's state is unknown, so a survey must decide. A node that was briefly partitioned gets it again.
             Err(error) if error.outcome_unknown() || error.is_not_ready() || self.flight.is_some() => {
                 Answer::Unsure(error.to_string())
             }
@@ -148,7 +145,7 @@ impl Rsu {
             let raised = now.desync_count > before.desync_count;
             match held {
                 Held::AtTheGate | Held::Working if raised => {
-                    // Frozen, if the provider is paused: nothing can commit on this node.
+                    // RSU pauses the provider, so `wsrep_last_committed` must stand still between two samples.
                     sleep(PROOF_POLL).await;
                     let (_, again) = proof_look(cx, node, thread).await?;
                     if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
@@ -163,7 +160,7 @@ impl Rsu {
                         return Ok(Begun::Proven);
                     }
                 }
-                // It has passed the place where RSU begins, and RSU is not there.
+                // The statement is past the point where RSU begins, but `wsrep_desync_count` has not risen.
                 Held::AtTheGate => {
                     let why = format!(
                         "RSU did not begin on node {}: the statement waits at the gate and wsrep_desync_count is still \
@@ -188,7 +185,7 @@ impl Rsu {
         }
     }
 
-    /// The statement ended before it was proven: an error, or nothing held it.
+    /// Handles a statement that ended before RSU was proven: it failed, or the gate did not hold it.
     async fn ended_early(
         &mut self,
         cx: &mut Context<'_>,
@@ -201,7 +198,7 @@ impl Rsu {
         match outcome {
             Ok(done) => {
                 let why = if gated {
-                    // Every change needs the lock that the gate does not give.
+                    // Any change would have waited for the gate's metadata lock.
                     "it found nothing to change"
                 } else {
                     "it changes no table that a gate could lock"
@@ -226,7 +223,7 @@ impl Rsu {
         }
     }
 
-    /// Ends a held statement. The gate is opened only when it is gone.
+    /// Kills the statement that waits at the gate. The gate opens only after the statement has ended.
     async fn end_flight(&mut self, cx: &Context<'_>, why: String) -> Result<Begun, ClusterError> {
         let Some(flight) = self.flight.take() else { return Ok(Begun::Stopped(failed(why))) };
         if let Err(error) = cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
@@ -235,20 +232,19 @@ impl Rsu {
         match finish(flight).await {
             Err(ClusterError::Interrupted { node, why }) => Err(ClusterError::Interrupted { node, why }),
             Err(_) => Ok(Begun::Stopped(failed(why))),
-            // The kill came too late.
+            // The statement finished before the KILL arrived.
             Ok(_) => Ok(Begun::Ended),
         }
     }
 
-    /// A held statement could not be ended. Its gate stays shut: it gives up by itself when its wait for the lock is over,
-    /// and a survey sees that.
+    /// Handles a failed KILL by keeping the gate shut: the statement then ends with a lock wait timeout, which a survey sees.
     fn still_held(&mut self, flight: Flight, error: &ClusterError) -> ClusterError {
         let node = flight.node.name.clone();
         self.flight = Some(flight);
         ClusterError::Interrupted { node, why: format!("the statement that is held there could not be ended: {error}") }
     }
 
-    /// Opens the gate and waits for the end. `stop` is asked when the statement was killed on purpose.
+    /// Opens the gate and waits for the DDL to finish. `stop` tells a deliberate kill from a failure.
     pub(crate) async fn release(
         &mut self,
         cx: &mut Context<'_>,
@@ -265,7 +261,7 @@ impl Rsu {
         let sql = without_secrets(&flight.sql).into_owned();
         cx.report(Event::DdlStarted { node: name.clone(), statement, direction: flight.direction, sql, copy: false });
         if let Some(mut gate) = flight.gate.take() {
-            // When the server cannot be asked, closing the connection opens it as well.
+            // If ROLLBACK fails, closing the connection releases the metadata lock as well.
             let _ = gate.query_all("ROLLBACK").await;
             gate.close().await;
         }
@@ -355,7 +351,7 @@ impl Rsu {
         cx.hint(text);
     }
 
-    /// Ends whatever statement of ours is left on a node: the one in flight, or one that a dead process left running.
+    /// Kills this run's DDL on a node: the statement in flight, or one that a dead process left running.
     pub(crate) async fn kill(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
         let killed = match self.flight.take() {
             Some(flight) => match cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
@@ -374,7 +370,7 @@ impl Rsu {
     }
 }
 
-/// The session that runs the DDL, and nothing else.
+/// Opens the RSU session for one DDL statement, with short lock timeouts and the statement's GTID.
 async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.session(node).await?;
     session
@@ -403,7 +399,7 @@ async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) ->
     Ok(session)
 }
 
-/// The transaction that holds the statement up. `None` where there is no table to hold.
+/// Opens the gate: a read-only transaction whose metadata lock holds the DDL. `None` if there is no table to lock.
 async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
     let Some(TableName { database, table }) = table else { return Ok(None) };
     let mut session = cx.nodes.session(node).await?;
@@ -416,7 +412,7 @@ async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Resul
         .await;
     match held {
         Ok(_) => Ok(Some(session)),
-        // There is no such table, or nothing that can be read: nothing to hold.
+        // The table does not exist or cannot be read, so there is nothing to lock.
         Err(ClusterError::Server { .. }) => Ok(None),
         Err(error) => Err(error),
     }
@@ -430,7 +426,7 @@ async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(H
         ))
         .await?
         .scalar()?;
-    // In this order: what is raised when the statement is seen at the gate was raised before.
+    // Read the provider second: once the statement is seen at the gate, any rise of the desync count has happened.
     let now = provider(observer).await?;
     let held = match state.flatten() {
         None => Held::Absent,
@@ -440,7 +436,7 @@ async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(H
     Ok((held, now))
 }
 
-/// Transactions that are open on a node, in words. With `close-all` their sessions are closed.
+/// Lists a node's open transactions for an error message. With `close-all`, also kills their sessions.
 async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
     let Ok(holders) = holders(cx, node).await else { return String::new() };
     if holders.is_empty() {
@@ -455,7 +451,7 @@ async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
     format!(" Open transactions there: {}.", texts.join("; "))
 }
 
-/// The threads of clients that are in a transaction on a node, each in words.
+/// The thread id and a description of each client that has an open transaction on a node.
 async fn holders(cx: &mut Context<'_>, node: usize) -> Result<Vec<(u64, String)>, ClusterError> {
     let rows = cx
         .observer(node)
@@ -475,7 +471,7 @@ async fn holders(cx: &mut Context<'_>, node: usize) -> Result<Vec<(u64, String)>
         .collect()
 }
 
-/// A statement that a dead process left running has exactly the text that it sent.
+/// Kills a statement that a dead process left running. It is recognised by its exact text in the process list.
 async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
     let texts: Vec<String> = cx
         .statements()

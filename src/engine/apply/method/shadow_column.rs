@@ -1,7 +1,7 @@
-//! NEW-COLUMN: a shadow column is backfilled beside the old one, and takes its name.
+//! The shadow column method (`NEW-COLUMN`): a hidden column is backfilled beside the old one, then takes its name.
 //!
-//! The rows are filled first. Then triggers on all nodes keep the two columns in step, also over the swap of their names, so no write is lost
-//! on the way. A run that was killed goes on where it was.
+//! The rows are filled first. Then triggers on all nodes keep the two columns in step, also over the swap of their names, so no
+//! write is lost on the way. A run that was killed goes on where it was.
 
 use std::time::Duration;
 
@@ -16,40 +16,40 @@ use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
 use crate::plan::{GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
-/// How often running statements are looked at.
+/// The interval for polling the process list for statements on the hidden column.
 const LOOK: Duration = Duration::from_millis(100);
-/// How often rows may be found that are not in step, or something that was removed, before something is taken to be wrong.
+/// How often the backfill or the cleanup is repeated while it still finds work, before the run fails.
 const ROUNDS: usize = 5;
 
-/// How far a node is.
+/// How far the shadow column change has come on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// There is no hidden column: it is not there yet, or has gone.
+    /// There is no hidden column: it was not added yet, or was dropped.
     Alone,
-    /// The hidden column is the new one.
+    /// Before the swap: the hidden column is the new one.
     Beside,
-    /// The hidden column is the old one.
+    /// After the swap: the hidden column is the old one.
     Swapped,
 }
 
-/// The driver of NEW-COLUMN, for one statement.
+/// The driver of the shadow column method, for one statement.
 pub(crate) struct ShadowColumnDriver<'a> {
     statement: &'a PlannedStatement,
     change: &'a ShadowColumn,
-    /// What goes before each text in its session.
+    /// The session setup (`USE`, `SET`) that is sent before each statement.
     before: String,
 }
 
 impl<'a> ShadowColumnDriver<'a> {
-    /// `None` where the pass has another method.
+    /// The driver for the current pass; `None` if the pass uses no shadow column.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let (statement, (_, _, before)) = (cx.statement(0)?, cx.text(0, Direction::Forward)?);
         Some(Self { statement, change: statement.shadow_column.as_ref()?, before })
     }
 
-    /// Adds the column, and fills it until every row is in step.
+    /// Adds the shadow column and its triggers, and backfills it until every row is up to date.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
-        // What was done shows, and a mark says how far the rows are.
+        // Safe to repeat: the schema shows which steps are done, and a progress mark shows how far the backfill is.
         self.try_fill(cx).await.unwrap_or_else(answer)
     }
 
@@ -73,7 +73,7 @@ impl<'a> ShadowColumnDriver<'a> {
         if stages(&mut cx.nodes, change).await?.iter().any(|stage| *stage != Stage::Beside) {
             return Ok(Answer::Failed(apart(change)));
         }
-        // A value that does not fit ends the run here, before any client is refused one.
+        // Backfill before the triggers exist: a value that does not fit then fails the run, and no client's write.
         let rows = RowWork::in_chunks(statement.index, change.parts.clone());
         backfill::in_chunks(
             cx,
@@ -86,16 +86,16 @@ impl<'a> ShadowColumnDriver<'a> {
             sql: change.fill.clone(),
             parts: Some(change.parts.clone()),
         };
-        // What clients have written meanwhile. The triggers come when that is not much.
+        // Catch up with client writes. The triggers are created once few rows are left.
         backfill::until_few(cx, &again, statement).await?;
         for node in 0..cx.nodes.len() {
             guards::add_missing(cx, node, &change.triggers, before).await?;
         }
         for _ in 0..ROUNDS {
-            // What other nodes have written without the triggers is here then.
+            // Wait until this node has applied what other nodes wrote before they had the triggers.
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             if backfill::until_few(cx, &again, statement).await? == 0 {
-                // An UPDATE that stores a wrong value again changes no row either.
+                // Zero changed rows is no proof: an UPDATE that stores the same wrong value again changes none either.
                 let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
                 return Ok(found.map_or(Answer::Done, |text| Answer::Failed(failed(text))));
             }
@@ -107,7 +107,7 @@ impl<'a> ShadowColumnDriver<'a> {
         Ok(Answer::Failed(failed(text)))
     }
 
-    /// Gives the new column the name of the old one, everywhere.
+    /// Swaps the names of the shadow column and the old column on all nodes.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
         let &Self { statement, change, ref before } = self;
         let stages = match stages(&mut cx.nodes, change).await {
@@ -127,12 +127,12 @@ impl<'a> ShadowColumnDriver<'a> {
         toi::send(cx, statement.index, change.swap.clone(), before).await
     }
 
-    /// Whether a node has the new column under the old name, and still the old one.
+    /// Whether the columns were swapped on a node, and the old one is not yet dropped.
     pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
         Ok(stage(&mut cx.nodes, node, self.change).await? == Stage::Swapped)
     }
 
-    /// What is left of the change, in words; `None` when nothing is.
+    /// Names a node that still has the hidden column or its triggers; `None` if no node has.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
         let change = self.change;
         let (stages, triggers) = (stages(&mut cx.nodes, change).await?, triggers_on(&mut cx.nodes, change).await?);
@@ -155,7 +155,7 @@ impl<'a> ShadowColumnDriver<'a> {
     async fn try_tidy(&self, cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
         let &Self { statement, change, ref before } = self;
         for _ in 0..ROUNDS {
-            // One that this run, or the one before it, no longer listens to may still add something.
+            // An abandoned statement of this or an earlier run may still add the column or a trigger.
             outlive_statements(&mut cx.nodes, change).await?;
             let stages = stages(&mut cx.nodes, change).await?;
             let is_there = |stage: Stage| stages.contains(&stage);
@@ -167,7 +167,7 @@ impl<'a> ShadowColumnDriver<'a> {
                 backfill::forget_mark(cx, statement.index).await?;
                 return Ok(Answer::Done);
             }
-            // They go first: without the column that they write to, every write of the application would fail.
+            // Drop the triggers first: without the column that they write to, every write of the application would fail.
             for node in 0..cx.nodes.len() {
                 guards::remove(cx, node, change.triggers.iter()).await?;
             }
@@ -180,7 +180,6 @@ impl<'a> ShadowColumnDriver<'a> {
     }
 }
 
-/// How far each node is.
 async fn stages(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<Stage>, ClusterError> {
     let mut stages = Vec::new();
     for node in 0..nodes.len() {
@@ -206,7 +205,7 @@ async fn stage(nodes: &mut Nodes, node: usize, change: &ShadowColumn) -> Result<
     })
 }
 
-/// A trigger of the table that somebody else has made.
+/// The name of a user's trigger on the table, if there is one. This program's triggers do not count.
 async fn own_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<String>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? \
                             AND LEFT(trigger_name, CHAR_LENGTH(?)) <> ? LIMIT 1";
@@ -214,7 +213,7 @@ async fn own_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<
     nodes.writer_observer().await?.query_with(TRIGGERS, names).await?.scalar()
 }
 
-/// How many of the triggers each node has.
+/// How many of the shadow column's triggers each node has.
 async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usize>, ClusterError> {
     let mut counts = Vec::new();
     for node in 0..nodes.len() {
@@ -236,7 +235,7 @@ async fn outlive_statements(nodes: &mut Nodes, change: &ShadowColumn) -> Result<
     Ok(())
 }
 
-/// The nodes are not alike, or somebody has meddled.
+/// The fault for nodes that disagree on the hidden column or its triggers, or on which somebody else has changed them.
 fn apart(change: &ShadowColumn) -> Fault {
     let text = format!(
         "The nodes do not all have `{}` of {} and its triggers as the run left them. Check each node with SHOW CREATE TABLE: the column that \

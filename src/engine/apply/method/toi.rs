@@ -15,9 +15,8 @@ use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::without_secrets;
 
-/// How often a node's progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
-/// How often a node is asked whether it has finished the statement. At first it is asked sooner.
+/// The longest interval for polling whether a node has finished the statement. The first polls come sooner.
 const COMMITTED: Duration = Duration::from_millis(10);
 /// How long the statement may wait for a lock on the node that it is sent to, before it is replicated. In seconds.
 const LOCK_WAIT_SECONDS: u64 = 5;
@@ -25,18 +24,18 @@ const LOCK_WAIT_SECONDS: u64 = 5;
 /// that was voted out can hold its clients' statements for ever (seen on 10.11.19: "Waiting for certification").
 const OUT_OF_SERVICE: Duration = Duration::from_secs(30);
 
-/// Keep the limits of the migration's session while a statement in TOI has others, and bring them back.
+/// Saves the timeouts of the migration's session, which a TOI statement overrides. `OWN_LIMITS` restores them.
 const SAVE_LIMITS: &str =
     "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
 const OWN_LIMITS: &str =
     "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time";
 
-/// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: the server would need a more expensive ALGORITHM than the one that
-/// was asked for.
+/// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: the server would need a more expensive ALGORITHM than the one
+/// that was asked for.
 const TOO_EXPENSIVE: [u16; 2] =
     [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
-/// An inverse that works on rows is not sent to all nodes at once.
+/// The fault for a rollback that would rewrite rows. It is not sent in TOI, where it would stall all writes.
 fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {
     Fault::new(
         FaultKind::Refused,
@@ -79,30 +78,30 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
     }
 }
 
-/// Sends a text in TOI, and waits until every node has finished it. `before` goes before it in the same session.
+/// Sends SQL in TOI, and waits until every node has finished it. `before` is run first in the same session.
 pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
     let sender = session(cx, before).await.map(Sender::Run);
     deliver(cx, statement, sql, sender, true).await
 }
 
-/// The same without events, for a statement that only prepares or cleans up.
+/// Like [`send`] but without events, for a statement that only prepares or cleans up.
 pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
     let sender = session(cx, before).await.map(Sender::Run);
     deliver(cx, statement, sql, sender, false).await
 }
 
-/// The party that sends a statement to all nodes.
+/// The session through which a TOI statement is sent.
 enum Sender {
     /// A session for this statement alone.
     Run(Session),
     /// The session of the migration.
     Migration(MigrationSession),
-    /// The client who asked for it.
+    /// The session of the migration tool that sent the statement to `schema migrate`.
     Client(ClientSession),
 }
 
 impl Sender {
-    /// The node that gets it first.
+    /// The node that the session is connected to.
     fn node(&self) -> &str {
         match self {
             Self::Run(session) | Self::Migration(MigrationSession { session, .. }) => session.node(),
@@ -110,7 +109,7 @@ impl Sender {
         }
     }
 
-    /// Sends it, and waits for the answer. Gives the session of the migration back.
+    /// Executes the statement. Returns the migration's session for reuse, if that was the sender.
     async fn execute(self, sql: &str) -> Result<Option<MigrationSession>, ClusterError> {
         match self {
             Self::Run(mut session) => {
@@ -144,7 +143,7 @@ async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
     Ok(Sender::Migration(open))
 }
 
-/// `reported` says whether the beginning and the end are reported.
+/// Executes a TOI statement and waits for all nodes. `reported` says whether start and finish events are emitted.
 async fn deliver(
     cx: &mut Context<'_>,
     statement: usize,
@@ -187,8 +186,8 @@ async fn deliver(
             }
         }
     };
-    // The node that answered is done; the others may still be at it, and only after it can they be compared. Whether
-    // they can be seen or not, what the server has answered stands.
+    // Other nodes may still be applying it, and cannot be compared before. The server's answer stands even if they are
+    // unreachable.
     if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
         cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
     }
@@ -198,8 +197,8 @@ async fn deliver(
     triggers::ended_everywhere(cx, statement, started, outcome, reported)
 }
 
-/// Waits until every node has committed what the writer has, the statement among it. Nodes are given ten times
-/// what the writer needed, and a minute: a slower disk is no failure.
+/// Waits until every node has committed all that the writer has. The limit is ten times the writer's time plus a minute, because
+/// a slower disk is no failure.
 async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Duration) -> Result<(), ClusterError> {
     let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
     let mut reached = cx.nodes.all_last_committed().await;
@@ -231,15 +230,15 @@ pub(crate) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, C
 }
 
 fn reaches_all_query(before: &str) -> String {
-    // What ends a statement on one node ends it on no other. And whatever the migration's own settings did, the last
-    // word on whether the statement reaches the others is had here.
+    // No `max_statement_time`: it would end the statement on one node only. The SELECT comes last, to catch a migration that has
+    // switched replication or TOI off.
     format!(
         "SET SESSION wsrep_OSU_method = 'TOI', lock_wait_timeout = {LOCK_WAIT_SECONDS}{before}; SET SESSION max_statement_time = 0; \
          SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI'"
     )
 }
 
-/// Makes a session one whose statements reach all nodes. `before` runs in it first.
+/// Sets a session to TOI, runs `before` in it, and fails if its statements would then not replicate.
 async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
     let sets = session.query_all(&reaches_all_query(before)).await?;
     let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();
@@ -253,7 +252,7 @@ async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterE
     Ok(())
 }
 
-/// What each node does while the statement runs.
+/// Reports each node's process state and apply queue while the TOI statement runs.
 async fn report_progress(cx: &mut Context<'_>, statement: usize) {
     for node in 0..cx.nodes.len() {
         let Ok(observer) = cx.observer(node).await else { continue };

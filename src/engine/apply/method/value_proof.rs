@@ -9,10 +9,10 @@ use crate::plan::LateCheck;
 use crate::run::{Fault, FaultKind};
 use crate::server_error;
 
-/// How long one question to all rows may take. As long as it takes, in effect: hours of copying hang on it.
+/// The timeout of a full-table check query. It is all but unlimited, because hours of copying depend on the answer.
 pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// The run stops before it has begun the statement, because of what [`rows_in_the_way`] has found.
+/// The refusal to start a copy because of the rows that [`rows_in_the_way`] has found.
 pub(super) fn not_begun(found: &str) -> Fault {
     let text = format!(
         "The statement was not begun. Fix its rows and run `schema resume`, or run `schema abort` and apply it with \
@@ -21,7 +21,7 @@ pub(super) fn not_begun(found: &str) -> Fault {
     Fault::new(FaultKind::Refused, text)
 }
 
-/// What the first question finds that finds a row, in sentences. `before` sets up the session.
+/// Runs row checks, and describes the rows found by the first one that finds any. `before` sets up the session.
 pub(super) async fn rows_in_the_way(
     cx: &Context<'_>,
     before: &str,
@@ -41,9 +41,9 @@ pub(super) async fn rows_in_the_way(
     Ok(None)
 }
 
-/// The answer to a query that sees all that the cluster has committed, in one snapshot.
+/// Runs a query on the writer, in one snapshot that includes all that the cluster has committed.
 pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
-    /// Any DDL in TOI on one of its tables ends a query.
+    /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
     let mut session = cx.nodes.on_writer().await?;
     session

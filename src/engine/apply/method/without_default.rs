@@ -1,5 +1,5 @@
-//! CREATE TABLE .. SELECT can make a column that takes NULL and has no default, such as that of `MIN(id)`. No column definition says that.
-//! The other nodes get the text of SHOW CREATE TABLE, and make it DEFAULT NULL (10.11.19).
+//! CREATE TABLE .. SELECT can make a column that takes NULL and has no default, such as that of `MIN(id)`. No column definition
+//! says that. The other nodes get the text of SHOW CREATE TABLE, and make it DEFAULT NULL (10.11.19).
 
 use super::toi;
 use crate::cluster::ClusterError;
@@ -9,7 +9,7 @@ use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::quote_name;
 
-/// Gives all nodes the same columns after the statement of the pass.
+/// After CREATE TABLE .. SELECT, gives nullable columns without a default the same definition on all nodes.
 pub(crate) async fn everywhere(cx: &mut Context<'_>) -> Answer {
     try_everywhere(cx).await.unwrap_or_else(answer)
 }
@@ -26,7 +26,7 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     let Some((_, _, before)) = &cx.text(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
         return Ok(Answer::Done);
     };
-    // While the table is empty, each node can make it anew by itself.
+    // While the table is empty, each other node can drop it and run the CREATE locally.
     if !has_rows {
         match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
             Err(error) if needs_toi(&error) => {}

@@ -8,16 +8,11 @@ use crate::failure::Failure;
 /// Balancers and nodes that will not come back, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostMembers {
-    /// `--gone-balancer`.
     pub balancers: Vec<String>,
-    /// `--gone-node`.
     pub nodes: Vec<String>,
 }
 
-/// Sees that these nodes are not in the cluster: the run would leave them with another schema.
-///
-/// # Errors
-/// The node that is in the primary component (exit 3).
+/// Refuses (exit 3) if a node declared gone is still in the primary component: the run would leave it with another schema.
 pub(crate) async fn are_away(nodes: &[String], connector: &Connector) -> Result<(), Failure> {
     for name in nodes {
         if is_member(name, connector).await {
@@ -30,8 +25,7 @@ pub(crate) async fn are_away(nodes: &[String], connector: &Connector) -> Result<
     Ok(())
 }
 
-/// Warnings about the nodes that a run has left out, and that have joined again before its end. A state transfer has given
-/// them what their donor held half-way.
+/// Warns of nodes declared gone that rejoined before the run ended. Their state transfer copied the donor's half-done state.
 pub(crate) async fn back_too_early(nodes: &[String], connector: &Connector) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in nodes {
@@ -46,7 +40,7 @@ pub(crate) async fn back_too_early(nodes: &[String], connector: &Connector) -> V
 }
 
 async fn is_member(name: &str, connector: &Connector) -> bool {
-    // It may be out of the configuration already.
+    // The node may already have been removed from the configuration.
     let Ok(node) = connector.node(name) else { return false };
     let Ok(mut session) = connector.observer(node).await else { return false };
     let now = provider(&mut session).await;

@@ -1,4 +1,4 @@
-//! What a run that stopped has left to do, before anybody takes it over: a person wants to see it first.
+//! Lists what `resume` or `abort` would do with a stopped run, so that a person can confirm it first.
 
 use super::lost_members::LostMembers;
 use super::stored_run::StoredRun;
@@ -12,25 +12,22 @@ use crate::plan::{DATA_LOSS, Plan, PlannedStatement};
 use crate::run::{RunKind, RunPlan, State};
 use crate::sql::without_secrets;
 
-/// Which way a run that stopped is to be ended.
+/// The direction in which a stopped run is ended: forward by `schema resume`, or back by `schema abort`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// `schema resume`.
     Forward,
-    /// `schema abort`.
     Back,
 }
 
 /// What is left of a run, as its journal has it. The nodes themselves are looked at when it goes on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Remaining {
-    /// The run's id.
     pub run: String,
     /// One line for each statement that will be sent, or cannot be undone.
     pub statements: Vec<String>,
-    /// The data that they destroy, a sentence each.
+    /// The data that these statements destroy, one sentence each.
     pub destroys: Vec<String>,
-    /// A person has agreed to that when the run began.
+    /// Whether the data loss was accepted when the run began.
     pub accepted: bool,
 }
 
@@ -45,13 +42,13 @@ pub(crate) async fn remaining(
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
     let found = match if way == Way::Back { waiting(connector, settings).await? } else { None } {
-        // It is only stopped.
+        // A waiting run of another kind is only stopped, so there are no statements to list.
         Some(found) if found.run.kind != RunKind::Apply => {
             return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
         }
         Some(found) => found,
         None => {
-            // One that lives, or is of another kind, is what the person has to hear first.
+            // If the open run is alive or of another kind, report that first.
             refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
             let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
                 return Ok(None);
@@ -71,7 +68,7 @@ pub(crate) async fn remaining(
     Ok(Some(left))
 }
 
-/// The run whose process waits at a checkpoint. `abort` has it stop there.
+/// The live run that is waiting at a checkpoint, if any. `abort` makes it stop there.
 async fn waiting(connector: &Connector, settings: &Settings) -> Result<Option<FoundRun>, Failure> {
     let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
     let found = control.waiting().await?;
@@ -79,7 +76,7 @@ async fn waiting(connector: &Connector, settings: &Settings) -> Result<Option<Fo
     Ok(found)
 }
 
-/// What is left of a plan in that state.
+/// The statements that `resume` or `abort` would send for a plan in this state.
 pub(crate) fn of(way: Way, plan: &Plan, state: &State) -> Remaining {
     match way {
         Way::Forward => forward(plan, state),
@@ -87,7 +84,7 @@ pub(crate) fn of(way: Way, plan: &Plan, state: &State) -> Remaining {
     }
 }
 
-/// The statements of one pass, with the names of the nodes that hold them.
+/// The statements of one pass, each with the nodes on which it is already applied.
 fn held<'p>(plan: &'p Plan, state: &State, pass: usize) -> Vec<(&'p PlannedStatement, Vec<&'p str>)> {
     let statements = plan.statements_of(pass).into_iter().enumerate();
     statements
@@ -100,9 +97,9 @@ fn held<'p>(plan: &'p Plan, state: &State, pass: usize) -> Vec<(&'p PlannedState
 }
 
 fn line(statement: &PlannedStatement, nodes: &str, sql: &str) -> String {
-    // A text that may hold a secret is not in the journal; what stands in its place says so.
+    // SQL that may hold a secret is not in the journal. Show its placeholder instead.
     let sql = if sql.trim().is_empty() { &statement.source.sql } else { sql };
-    // They are sent too, in the same session.
+    // Show the session's SET statements as well, because they are sent too.
     let before: String =
         statement.source.session.iter().map(|set| format!("{}; ", without_secrets(set.trim()))).collect();
     format!("{}. {nodes}: {before}{}", statement.index, without_secrets(sql.trim()))
@@ -128,7 +125,7 @@ fn back(plan: &Plan, state: &State) -> Remaining {
     let mut left = Remaining::default();
     let copied = plan.passes.get(state.pass).is_some_and(|pass| pass.method.swaps());
     for (statement, holds) in held(plan, state, state.pass).into_iter().rev() {
-        // What was sent to all nodes may be on any of them.
+        // A statement that was sent in TOI may have reached any node.
         let everywhere = state.method.sent() || holds.len() == plan.nodes.len();
         if copied || (holds.is_empty() && !everywhere) {
             continue;
@@ -139,7 +136,7 @@ fn back(plan: &Plan, state: &State) -> Remaining {
             Some(sql) => left.statements.push(line(statement, &format!("on {nodes}"), sql)),
             None => left.statements.push(format!("{}. stays on {nodes}: {}", statement.index, way.text)),
         }
-        // While only some nodes have it, clients were not supposed to use it yet.
+        // Warn of data loss only if all nodes had the change: before that, clients were not supposed to use it.
         if everywhere {
             left.destroys.extend(way.destroys.iter().map(ToString::to_string));
         }

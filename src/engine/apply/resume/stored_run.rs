@@ -12,21 +12,18 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
 use crate::run::{Record, RunPlan, State};
 
-/// What another process left.
+/// The plan and state that an earlier process left in the journal.
 pub(crate) struct StoredRun {
     pub(crate) plan: Plan,
     pub(crate) state: Option<State>,
-    /// What the balancers held for the nodes that are out of rotation.
+    /// The balancer state of each drained node from before its drain.
     pub(crate) rotation: BTreeMap<String, FleetSaved>,
-    /// The GTIDs that it has reserved last.
+    /// The GTIDs that the run reserved last.
     pub(crate) gtids: Option<Reserved>,
 }
 
 impl StoredRun {
-    /// Reads it from the journal.
-    ///
-    /// # Errors
-    /// When another version of the program wrote it (exit 3, 7).
+    /// Reads a stopped run from its journal rows. Fails (exit 3 or 7) if an incompatible version of the program wrote them.
     pub(crate) fn read(found: &FoundRun) -> Result<Self, Failure> {
         const OTHER_VERSION: &str =
             "Was it written by another version of this program? Use that version to end the run.";
@@ -57,14 +54,14 @@ impl StoredRun {
         Ok(Self { plan, state: Some(state), rotation, gtids })
     }
 
-    /// Takes nodes out of the run. What the balancers held for them before the run drained them.
+    /// Removes lost nodes from the run. Returns the saved balancer state of those that the run had drained.
     ///
     /// # Errors
     /// A name that is not in the run, or no node that stays (exit 3).
     pub(crate) fn without(&mut self, nodes: &[String]) -> Result<Vec<FleetSaved>, Failure> {
         let mut saved = Vec::new();
         for name in nodes {
-            // Said to an earlier command already.
+            // An earlier command has already removed this node.
             if self.plan.without.contains(name) {
                 continue;
             }
@@ -81,7 +78,7 @@ impl StoredRun {
             if let Some(state) = &mut self.state {
                 state.lose(place);
             }
-            // Without the writer, the clients stay where they are.
+            // If the writer is lost, its clients stay on the standby.
             if self.plan.writer.take_if(|writer| writer.node == name).is_some() {
                 self.state.iter_mut().flat_map(|state| &mut state.nodes).for_each(|node| node.stands_in = false);
             }
@@ -97,8 +94,8 @@ impl StoredRun {
     }
 }
 
-/// The plan of a run. Its fingerprints in the journal must be compared with those of the same objects. Format 1 does not say
-/// which: it took the whole database, except for statements on one table.
+/// Parses the plan of a stored run. The journal's fingerprints must be compared over the same objects as before. Format 1 does
+/// not list them: it covered the whole database, except for statements on one table.
 fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
     let mut plan = Plan::deserialize(stored)?;
     for (at, statement) in plan.statements.iter_mut().enumerate() {

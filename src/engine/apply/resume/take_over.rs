@@ -28,10 +28,8 @@ use crate::plan::files::progress::{Reached, records};
 use crate::report::track::{Board, Leg, legs};
 use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
 
-/// Ends the run that stopped half-way, one way or the other. `None` when there is no run. `agreed` is the run that a person was asked about, where one was.
-///
-/// # Errors
-/// When it cannot begin; nothing was changed then.
+/// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
+/// confirmed, if asked. `Err` means that nothing was changed.
 pub async fn take_over(
     way: Way,
     gone: &LostMembers,
@@ -44,23 +42,17 @@ pub async fn take_over(
     take_over_as(Takeover { way, gone, agreed, ignore_window: false }, connector, settings, sink, signals).await
 }
 
-/// How a run is taken over.
 #[derive(Clone, Copy, Debug)]
 pub struct Takeover<'a> {
-    /// Forward or back.
     pub way: Way,
-    /// What went away for good.
     pub gone: &'a LostMembers,
-    /// The run that a person was asked about, where one was.
+    /// The id of the run that the user confirmed, if they were asked.
     pub agreed: Option<&'a str>,
-    /// The run's window no longer counts. Its holds do.
+    /// Ignore the run's maintenance window. Its holds still apply.
     pub ignore_window: bool,
 }
 
 /// [`take_over`] with all its options.
-///
-/// # Errors
-/// When it cannot begin; nothing was changed then.
 pub async fn take_over_as(
     Takeover { way, gone, agreed, ignore_window }: Takeover<'_>,
     connector: &Connector,
@@ -69,7 +61,7 @@ pub async fn take_over_as(
     signals: &mut Signals,
 ) -> Result<Option<Ending>, Failure> {
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
-        // One of another kind has a command of its own.
+        // An open run of another kind is refused, because it has its own resume command.
         refuse_open(connector, settings, |_| false).await?;
         return Ok(None);
     };
@@ -138,7 +130,7 @@ pub async fn take_over_as(
     Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
 }
 
-/// How the run stood when it was last heard of.
+/// The progress that the run last saved in the journal.
 async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<Board> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let standing = journal.standing(run).await;
@@ -146,16 +138,16 @@ async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<
     serde_json::from_value(standing.ok()?.1?).ok()
 }
 
-/// What another process left, and can be gone on with.
+/// A stopped run that was read and checked, with its balancers.
 struct PickedUp {
     left: StoredRun,
     fleet: Fleet,
-    /// What the balancers held for nodes that went away for good.
+    /// The saved balancer state of drained nodes that are lost for good.
     lost: Vec<FleetSaved>,
 }
 
-/// Reads what another process left, and sees that its nodes can be given back with the nodes and the balancers of this
-/// configuration; where the run goes on, also that it can drain more of them. Changes no schema of a user.
+/// Reads a stopped run, and checks that this configuration can put its nodes back in rotation. With `goes_on`, also checks that
+/// it can drain more of them. Changes no user schema.
 async fn pick_up(
     found: &FoundRun,
     gone: &LostMembers,
@@ -171,7 +163,7 @@ async fn pick_up(
         connector.node(node)?;
     }
     if !left.plan.files.all.is_empty() {
-        // Without its table the run could never be closed.
+        // Without the table of applied files, the run could never be closed.
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         journal.create_applied_files().await?;
         journal.close().await;
@@ -192,8 +184,8 @@ async fn pick_up(
     Ok(PickedUp { left, fleet, lost })
 }
 
-/// The run has fewer nodes from now on, also for whoever takes it over next. A node that it had drained is put back in the
-/// balancers, whose health checks keep it out until it serves again.
+/// Journals that the run goes on without its lost nodes. A lost node that was drained is put back in the balancers, whose health
+/// checks keep it out until it serves again.
 async fn leave_out(
     writer: &mut JournalWriter,
     run: &RunRow,
@@ -257,7 +249,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     });
     let mut wrong = copy.or(guards).or(wrong);
     if wrong.is_none() {
-        // Nobody would read what its watches record.
+        // Remove the watch triggers: nobody would read the keys that they record.
         wrong = write_watch::end(&mut cx, true).await.err().map(|error| error.to_string());
         session::close(&mut cx, wrong.is_none()).await;
     }
@@ -267,7 +259,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
         let wrong = Failure::refused(sentence(format!("The run cannot be closed: {wrong}")));
         return Err(writer.leave_open(&found.run, wrong.next("schema resume")).await);
     }
-    // What the person has done to the last pass is not known.
+    // It is unknown what was done by hand in the last pass, so it counts as partly applied.
     writer.record_at_the_end(records(&plan, Reached::Within(state.pass)));
     writer.forget().await?;
     Ok(Some(found.run.id))

@@ -1,4 +1,4 @@
-//! A connection that runs the texts of a migration, and what of the migration is in force in it.
+//! The connection that runs a migration's SQL, and the session state that the migration has set in it.
 
 use std::collections::BTreeMap;
 
@@ -10,43 +10,43 @@ use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
 use crate::sql::Dialect;
 
-/// Why a statement has no text to be sent.
+/// The error for a statement whose SQL was left out of the journal.
 pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
     sent. End the run with `schema abort`, and apply the rest from its file.";
 
-/// Keeps the session between the actions of a run.
+/// Holds the migration's session between the actions of a run.
 #[derive(Default)]
 pub(crate) struct SessionKeeper {
     pub(crate) open: Option<MigrationSession>,
-    /// Saved values that may hold a secret, by the statement after which they were saved. They stay in this process.
+    /// Saved user variables that may hold a secret, by the preceding statement. They stay in memory, out of the journal.
     pub(crate) secret: BTreeMap<usize, String>,
 }
 
-/// A session, and what of the migration is in force in it.
+/// A connection that runs the migration's SQL, with the database, character set and progress that it has reached.
 pub(crate) struct MigrationSession {
     pub(crate) session: Session,
     pub(crate) dialect: Dialect,
     pub(crate) database: Option<String>,
-    /// The steps of the statements up to this one have run.
+    /// The index of the last statement whose session steps (SETs and queries) have run.
     pub(crate) done: usize,
     /// What `ROW_COUNT()` would be if nothing but the migration had been sent.
     pub(crate) row_count: i64,
-    /// The character set in which the migration has its statements read, where that is not utf8mb4.
+    /// The `character_set_client` that the migration has set, unless it is utf8mb4.
     pub(crate) charset: Option<String>,
     /// A SET that has to run before the session is used again.
     pub(crate) owes: Option<&'static str>,
 }
 
 impl MigrationSession {
-    /// The variables and the last id as they are now.
+    /// Reads the session's user variables and `LAST_INSERT_ID()`.
     pub(crate) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
         let names = texts(&self.session.query(NAMES).await?)?;
         let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
         Ok(SavedValues::of(&names, &values))
     }
 
-    /// Runs the steps up to those of the statement `to`. Up to `passed` an earlier session has run them, and only the constant ones
-    /// run again.
+    /// Runs the session steps up to statement `to`. An earlier session has run those up to `passed`, so only their constant steps
+    /// repeat.
     pub(crate) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
         let from = self.done;
         for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
@@ -98,7 +98,7 @@ impl MigrationSession {
         Ok(())
     }
 
-    /// Sends a text of the migration, in its own character set. `looks_back`: it may ask for `ROW_COUNT()`.
+    /// Executes migration SQL in the migration's character set. With `looks_back`, `ROW_COUNT()` in it gets the tracked value.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
         let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
         self.read_as_written().await?;
@@ -111,7 +111,7 @@ impl MigrationSession {
         Ok(outcome)
     }
 
-    /// After a statement that may have dropped or made the default database.
+    /// Forces a new USE, after a statement that may have dropped or created the default database.
     pub(crate) fn forget_database(&mut self) {
         self.database = None;
     }
@@ -121,7 +121,7 @@ pub(crate) fn not_kept() -> ClusterError {
     ClusterError::Unsupported(NOT_KEPT.to_owned())
 }
 
-/// The server's error, with the statement at which the migration stands.
+/// Appends the statement's number, file and line to a server error.
 fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
     if let ClusterError::Server { message, .. } = &mut error {
         *message = format!(

@@ -1,8 +1,8 @@
 //! The session of a migration: one connection with the first node, from the first statement to the last.
 //!
-//! It runs the SETs and queries of the migration in their places, its row changes, and its statements in TOI. What they leave in it is
-//! saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new session goes on
-//! with the same settings and variables.
+//! It runs the SETs and queries of the migration in their places, its row changes, and its statements in TOI. What they leave in
+//! it is saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new
+//! session goes on with the same settings and variables.
 
 pub(crate) mod connection;
 pub(crate) mod saved_values;
@@ -17,7 +17,7 @@ use crate::server_error;
 use crate::sql::hex_text;
 use connection::{MigrationSession, not_kept};
 
-/// The table in the journal's database that holds what a session would lose. A run's row goes when the run ends.
+/// The journal table that saves session variables for a resume. A run's row is deleted when the run ends.
 const SAVED: &str = "saved_session";
 const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
@@ -37,7 +37,7 @@ impl MigrationSession {
         })
     }
 
-    /// A session beside the migration's own, with the database and the settings of a statement.
+    /// Opens a separate session with the default database and the settings of a statement.
     pub(crate) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
         let mut new = Self::new(cx).await?;
         new.enter(statement.source.database.as_ref()).await?;
@@ -48,20 +48,19 @@ impl MigrationSession {
         Ok(new)
     }
 
-    /// Takes the migration's session out of the context. Whoever fails does not put it back, so the next one begins with what was saved.
+    /// Takes the migration's session out of the context. A caller that fails drops it; the next one restores the saved state.
     pub(crate) async fn take(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
         Self::take_for(cx, None, &[]).await
     }
 
-    /// The same for a caller that reaches this statement next, and then sends these. Where no step stands before the statement, all of
-    /// that is one round trip.
+    /// Like [`Self::take`], but pipelines the USE for `statement` and the queries `then`, unless session steps must run first.
     pub(crate) async fn take_for(
         cx: &mut Context<'_>,
         statement: Option<&PlannedStatement>,
         then: &[&str],
     ) -> Result<Self, ClusterError> {
         if let Some(mut open) = cx.session.open.take() {
-            // It also shows that the session lives.
+            // This query also checks that the connection is alive.
             let first = open.owes.take().unwrap_or("DO 0");
             let has_steps = |up_to: usize| {
                 cx.plan
@@ -82,12 +81,11 @@ impl MigrationSession {
             }
         }
         let open = Self::restore(cx).await?;
-        // No drain waits for it.
+        // A drain must not wait for the migration's own session.
         cx.request.aside.push((cx.name(cx.nodes.writer), u64::from(open.session.thread_id())));
         Ok(open)
     }
 
-    /// Keeps it for the next action.
     pub(crate) fn put_back(self, cx: &mut Context<'_>) {
         cx.session.open = Some(self);
     }
@@ -124,7 +122,7 @@ impl MigrationSession {
         }
     }
 
-    /// Saves the variables, where a later statement may need them: in the open transaction, or in one of its own.
+    /// Saves the session's variables if a later statement may need them. This joins the open transaction, if there is one.
     pub(crate) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         if !is_saved(cx) || self.done == usize::MAX {
             return Ok(());
@@ -139,7 +137,7 @@ impl MigrationSession {
         Ok(())
     }
 
-    /// Runs the steps up to those of a statement, and enters its database.
+    /// Runs the session steps (SETs and queries) that precede a statement, and selects its database.
     pub(crate) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
         let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
         let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
@@ -148,7 +146,7 @@ impl MigrationSession {
     }
 }
 
-/// Before a schema change: runs the steps that stand before it, on the schema that they were written for. Why that failed, where it did.
+/// Runs the session steps that precede a schema change, while the old schema is still there. Returns `Some` on failure.
 pub(crate) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
     let last = *cx.statements().last()?;
     let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
@@ -167,7 +165,7 @@ pub(crate) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
     Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
 }
 
-/// Runs the steps after the last statement: a condition among them may call for more.
+/// Runs the session steps after the last statement. One of them may check a condition that calls for more statements.
 pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let plan = cx.plan;
     let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
@@ -179,7 +177,7 @@ pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Ends the session. `for_good`: the run is over, and nothing of it needs to be kept.
+/// Closes the migration's session. With `for_good` the run is over, and the saved variables are deleted too.
 pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
     if let Some(open) = cx.session.open.take() {
         open.session.close().await;
@@ -188,14 +186,14 @@ pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
         && is_saved(cx)
         && let Ok(mut session) = cx.nodes.on_writer().await
     {
-        // What stays does no harm.
+        // A failure is ignored: a leftover row does no harm.
         let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
         let _ = session.execute(&sql, Some(Duration::from_secs(10))).await;
         session.close().await;
     }
 }
 
-/// Whether a statement may need what only an earlier one could compute.
+/// Whether session variables must be saved, because a statement may need a value that an earlier one computed.
 pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
     let carries = |one: &PlannedStatement| {
         one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))

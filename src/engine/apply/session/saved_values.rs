@@ -1,26 +1,25 @@
-//! The user variables of a session and its last id, as a SET that gives them to another session.
+//! Captures a session's user variables and `LAST_INSERT_ID()` as a SET statement that restores them in another session.
 
 use crate::sql::{may_hold_secret, quote_name};
 
-/// The names and types of the variables.
+/// The query for the names and types of the session's user variables.
 pub(crate) const NAMES: &str = "SELECT variable_name, variable_type FROM information_schema.user_variables";
 
 /// The answer to a query, as text.
 type Texts = [Vec<Option<String>>];
 
-/// What a session holds besides its settings.
+/// A session's user variables and `LAST_INSERT_ID()`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SavedValues {
     /// The SET statement. It reads the same in every `sql_mode`.
     pub(crate) script: String,
-    /// `LAST_INSERT_ID()`.
     pub(crate) last_id: u64,
-    /// A name or a value looks like a secret.
+    /// Whether a variable's name or value looks like a secret.
     pub(crate) has_secret: bool,
 }
 
 impl SavedValues {
-    /// The query for the values of the variables in the answer to [`NAMES`]. That one cuts long values.
+    /// The query for the full values of the variables listed by [`NAMES`]. `information_schema` would truncate long ones.
     pub(crate) fn query(names: &Texts) -> String {
         let one = |(name, _): (&str, &str)| {
             format!(", HEX(CAST(@{0} AS BINARY)), CHARSET(@{0}), COLLATION(@{0})", quote_name(name))
@@ -55,7 +54,7 @@ impl SavedValues {
     }
 }
 
-/// The migration's own variables, and their types.
+/// The names and types of the user variables, without this program's session marker.
 fn variables(names: &Texts) -> impl Iterator<Item = (&str, &str)> {
     let all = names.iter().filter_map(|row| Some((row.first()?.as_deref()?, row.get(1)?.as_deref()?)));
     all.filter(|(name, _)| crate::plan::OWN_SESSION.strip_prefix('@') != Some(name))

@@ -1,4 +1,4 @@
-//! A statement that runs node by node stands once in each node's binary log, under the same GTID on all of them.
+//! Logs a statement that runs node by node once in each node's binary log, under the same GTID on all of them.
 
 use super::gtid::{Gtid, Reserved, domain, number_in};
 use crate::cluster::{ClusterError, Session, quote_name};
@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::run::Direction;
 use crate::server_error;
 
-/// Reserves GTIDs for a pass, unless it has them. A run that turns round gets new ones: no log goes back.
+/// Reserves GTIDs for a pass, unless it has them. A rollback gets new ones, because a binary log cannot go back.
 pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
     if cx.gtids.is_none_or(|gtids| (gtids.pass, gtids.direction) != (pass, direction)) {
         let count = cx.plan.statements_of(pass).len();
@@ -25,7 +25,7 @@ async fn last_used(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
     for node in 0..cx.nodes.len() {
         match async { position(cx.nodes.observer(node).await?).await }.await {
             Ok(log) => logs.extend(log),
-            // A way back must not wait for a node that is away. It has nothing beyond what is reserved.
+            // A rollback must not wait for an unreachable node. That node has no GTID beyond the reserved ones.
             Err(_) if reserved.is_some() => {}
             Err(error) => return Err(error),
         }
@@ -44,7 +44,7 @@ async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
     Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
 }
 
-/// The next statement of the session goes into the binary log under this GTID. One that is sent a second time stays out of it.
+/// Makes the session log its next statement under this GTID. If the node already has the GTID, the statement is not logged.
 pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
     let Some(now) = position(session).await? else { return Ok(()) };
     if now.number >= gtid.number {
@@ -52,12 +52,12 @@ pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), Cl
     }
     if now.server_id != gtid.server_id {
         match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
-            // `wsrep_gtid_mode` forbids it. The plan has said so.
+            // `wsrep_gtid_mode` forbids setting `server_id`. The plan has reported that.
             Err(error) if error.code() == Some(server_error::WRONG_VALUE_FOR_VAR) => {}
             set => drop(set?),
         }
     }
-    // An ALTER in two phases would take a second number. Strict mode checks a number against the domain that was set before.
+    // A two-phase ALTER would take a second GTID. The domain is set first, because strict mode checks the number against it.
     let Gtid { domain, number, .. } = gtid;
     let sql = format!(
         "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
@@ -66,7 +66,7 @@ pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), Cl
     session.query_all(&sql).await.map(drop)
 }
 
-/// What the session does from now on stays out of the binary log.
+/// Turns the binary log off for the rest of the session.
 pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
     session.query("SET SESSION sql_log_bin = 0").await.map(drop)
 }
@@ -82,7 +82,7 @@ pub(crate) async fn takes_rsu(session: &mut Session) -> Result<bool, ClusterErro
     }
 }
 
-/// Needs the privilege to choose a GTID, and changes nothing.
+/// A no-op that fails unless the account has the privilege to choose a GTID.
 const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
 
 /// Whether the account may run statements outside of replication on every node, and choose their GTIDs.
@@ -108,7 +108,7 @@ pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError>
 /// A statement that is logged and changes nothing, on any server.
 const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
 
-/// Writes into every log that these triggers are gone. They were dropped on each node, outside of the log.
+/// Writes DROP TRIGGER for these triggers into every binary log. The real drops ran on each node, unlogged.
 pub(crate) async fn log_dropped(cx: &mut Context<'_>, triggers: &[(&str, &str)]) -> Result<(), ClusterError> {
     let drop = |(database, name): &(&str, &str)| {
         format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(database), quote_name(name))
@@ -133,9 +133,9 @@ async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(
     Ok(())
 }
 
-/// At the end of a run: brings all logs to one position, also where some nodes got statements and their inverses and others neither.
+/// Brings all binary logs to one GTID at the end of a run, even if only some nodes got statements and their rollbacks.
 ///
-/// The run's own triggers were never logged. But a backup from the middle of the run holds them, so their end is.
+/// The run's own triggers were never logged, but a backup taken during the run contains them. So their drop is logged.
 pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let triggers = own_triggers(cx.plan);
     if !triggers.is_empty() {

@@ -18,7 +18,7 @@ use crate::plan::check::names;
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 
-/// How often blockers are looked for.
+/// The interval for polling for blockers.
 const LOOK: Duration = Duration::from_millis(100);
 
 const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
@@ -28,23 +28,23 @@ const LONG_TRANSACTIONS: &str = "SELECT trx_mysql_thread_id, p.USER, TIMESTAMPDI
     information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE trx_started < NOW() - \
     INTERVAL 1 SECOND AND p.USER <> 'system user'";
 
-/// Somebody who would hold a statement up.
+/// A session that would block the TOI statement.
 struct Blocker {
-    /// The node, the session and what it holds, in words.
+    /// The node, the session and its lock, as text for a message.
     text: String,
-    /// The session's thread there; `None` where the holder is not known.
+    /// The session's thread id; `None` if the lock holder is unknown.
     thread: Option<u64>,
-    /// It is in a transaction, and its tables are not known.
+    /// The session is only suspected: it has a long transaction, on unknown tables.
     suspected: bool,
 }
 
-/// What one look at a node shows.
+/// The blockers found in one sample of a node.
 #[derive(Default)]
 struct Blocking {
     blockers: Vec<Blocker>,
-    /// Where holders of locks are not reported: the tables concerned that are in use at this moment, perhaps by LOCK TABLES.
+    /// Without `metadata_lock_info`: the statement's tables that are in use right now, perhaps by LOCK TABLES.
     in_use: BTreeSet<Table>,
-    /// The running statements, which may be using them.
+    /// The texts of running statements, which may explain why a table is in use.
     at_work: Vec<String>,
 }
 
@@ -95,7 +95,7 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
     Ok(Blocking { blockers: found, ..Blocking::default() })
 }
 
-/// The same where the server does not show who holds what.
+/// Infers blockers from long transactions and lock waits, on a server without the `metadata_lock_info` plugin.
 async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
     let rows = session.query(LONG_TRANSACTIONS).await?;
@@ -115,7 +115,7 @@ async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Block
     Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
-/// Looks at all nodes at once.
+/// Samples the blockers of all nodes concurrently.
 async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, ClusterError> {
     nodes.on_all(async |_, observer| find_blockers(observer, objects).await).await.into_iter().collect()
 }
@@ -140,8 +140,8 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
         let mut doubtful = Vec::new();
         for (node, look) in looks.into_iter().enumerate() {
             watched[node].note_use(&look.in_use, &look.at_work);
-            // A migration tool may keep a transaction open in a second session, on the table with its own lock: it waits for
-            // the statement, and would keep it waiting for ever.
+            // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
+            // statement, so waiting for it would never end.
             let name = cx.name(node);
             let waits_itself = |blocker: &Blocker| {
                 let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
@@ -154,7 +154,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
             }
         }
         if !found.is_empty() {
-            // Whoever is waited for now may be followed by somebody else: tables are watched from then on.
+            // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
             watched.clear();
         } else if !doubtful.is_empty() {
             if since.elapsed() < DOUBT {
@@ -191,7 +191,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
                         return Answer::Failed(error.into());
                     }
                 }
-                // They get a moment to roll back.
+                // Restart the timeout, so that the killed sessions can roll back.
                 started = Instant::now();
                 continue;
             }

@@ -6,15 +6,15 @@ use crate::engine::runtime::pacer::{Heeds, Passage};
 use crate::run::pacing::Step;
 use crate::run::{Answer, Before, Goal, State};
 
-/// Waits before a step.
+/// The checkpoint before a step: waits while a pause, a hold, the window or replica lag demands it.
 pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Before) -> Answer {
     if before != Before::Statement {
-        // The last beat may be two seconds old, and what begins now may take hours or be final.
+        // Read pause and stop requests now: the last heartbeat may be two seconds old, and this step may be long or final.
         cx.run.writer.look().await;
     }
     let step = Step::of(cx.plan, cx.pass, before, state.all_hold(0));
     let heeds = Heeds {
-        // A rollback ends a state that nobody wants.
+        // A rollback ignores the window and holds, because it ends an unwanted state.
         schedule: state.goal == Goal::Forward,
         lag: matches!(before, Before::Node(_)),
         hangup: !state.method.copy().is_there(),
@@ -22,25 +22,25 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
     if pass(cx, &step, heeds, None).await { Answer::Waited } else { Answer::Done }
 }
 
-/// Rests and waits between two chunks. `session` is the one that runs them, outside a transaction.
+/// The checkpoint between two chunks: throttles and pauses. `session` runs the chunks, and must be outside a transaction.
 pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Session>) {
     if !cx.watcher.fence.is_up() {
         cx.pacer.rest(&cx.run).await;
     }
-    // A stop would throw a copy away. So it counts as one statement up to its swap.
+    // Stopping would discard a copy, so a hangup takes effect only after the swap.
     let is_copy = cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method.swaps());
     pass(cx, &Step::next_chunk(cx.plan, cx.pass), Heeds { schedule: true, lag: true, hangup: !is_copy }, session).await;
 }
 
-/// Whether it has waited. It does not return where the run is to stop: the loop drops the action then.
+/// Waits at a checkpoint, and returns whether it had to wait. Never returns if the run must stop: the main loop drops the action.
 async fn pass(cx: &mut Context<'_>, step: &Step, heeds: Heeds, mut session: Option<&mut Session>) -> bool {
-    // Clients cannot write behind a fence.
+    // Never pause while a fence is up, because clients cannot write meanwhile.
     if cx.watcher.fence.is_up() {
         return false;
     }
     let Context { pacer, run, nodes, .. } = cx;
     let keep_alive = async || {
-        // One that is lost all the same shows it when it is used.
+        // Errors are ignored: a lost session shows when it is next used.
         nodes.on_all(async |_, observer| observer.query("DO 0").await).await;
         if let Some(session) = &mut session {
             let _ = session.query("DO 0").await;

@@ -8,7 +8,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::event::Event;
 use crate::run::{Answer, Goal, State};
 
-/// Whether two values of `slave_type_conversions` are the same. The server keeps an order of its own.
+/// Whether two values of `slave_type_conversions` list the same options. The server may reorder them.
 pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
     let parts = |text: &str| {
         let mut parts: Vec<String> = text.split(',').map(|part| part.trim().to_uppercase()).collect();
@@ -18,7 +18,7 @@ pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
     parts(one) == parts(other)
 }
 
-/// One value for each node. Why the nodes that could not be asked were left out.
+/// Sets `slave_type_conversions` on each node to its entry of `values`. Returns the errors of nodes skipped as unreachable.
 async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<String>, ClusterError> {
     let mut left_out = Vec::new();
     for node in 0..nodes.len() {
@@ -45,13 +45,13 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
     Ok(left_out)
 }
 
-/// The value of the pass's window.
+/// The `slave_type_conversions` value that the current pass needs, if any.
 pub(crate) fn setting(cx: &Context<'_>) -> Option<String> {
     let statements = cx.statements();
     statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
 }
 
-/// What a person must know of a node that is away while the window is open.
+/// Advice on how to restart a node that is down while the conversion window is open.
 pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
     format!(
         " Start {node} with slave_type_conversions={setting} in its option file. Without it, it fails on rows of the other \
@@ -59,8 +59,8 @@ pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
     )
 }
 
-/// Sets the value of the pass on every node, and reads it back. A run that only puts its node back in rotation does so on the
-/// nodes that it can reach: those are the ones to which rows go. So does one with mixed schemas: every node has had the value.
+/// Sets the pass's `slave_type_conversions` on every node, and reads it back. Unreachable nodes are tolerated while the run is
+/// stopping (rows go only to reachable ones), or once schemas are mixed (every node has had the value).
 pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
     let Some(setting) = setting(cx) else {
         return Answer::Failed(failed("The plan names no conversion window."));
@@ -71,13 +71,13 @@ pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
             cx.report(Event::WindowOpened { setting });
             Answer::Done
         }
-        // A survey waits for it.
+        // The next survey waits for the unreachable node.
         Ok(left_out) => Answer::Unsure(left_out.join("; ")),
         Err(error) => Answer::Failed(error.into()),
     }
 }
 
-/// Gives every node its own value back, and reads it back.
+/// Restores each node's original `slave_type_conversions`, and reads it back.
 pub(crate) async fn close(cx: &mut Context<'_>, state: &State) -> Answer {
     let values: Vec<String> = state.nodes.iter().map(|node| node.conversions.clone().unwrap_or_default()).collect();
     for node in 0..cx.nodes.len() {

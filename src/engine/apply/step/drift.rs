@@ -1,5 +1,5 @@
-//! A statement was judged on the tables that the ones before it leave, as a server showed them on empty copies. Before a pass
-//! begins, the tables are looked at: somebody else may have changed them, or the server may have done something else.
+//! Detects schema drift before a pass. Its statements were planned on the definitions that the rehearsal predicted, but somebody
+//! else may have changed the tables since, or the server may have behaved differently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::plan::{Method, Pass, Plan, PlannedStatement};
 use crate::sql::Dialect;
 use crate::verify::{Definition, SchemaSnapshot, Scope};
 
-/// The tables of a pass that statements before it have changed: the last of these, and the definition that it leaves.
+/// For each table of a pass that earlier statements changed: the last such statement, and the predicted fingerprint.
 fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     let Some(pass) = plan.passes.get(pass) else { return BTreeMap::new() };
     let first = pass.statements.iter().min().copied().unwrap_or_default();
@@ -24,7 +24,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
         for table in &statement.effect.tables {
             known.remove(table);
         }
-        // The tool gives constraints other names.
+        // pt-osc renames constraints, so the rehearsed definition does not apply.
         if statement.method == Method::PtOsc {
             copied.extend(&statement.effect.tables);
         }
@@ -38,8 +38,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     known
 }
 
-/// Says in the survey before a pass which of its tables is not defined as the plan has it. `reported` are the tables
-/// of which it was said that somebody else has changed them.
+/// Marks nodes in a survey whose tables differ from the plan's prediction. `reported` holds the tables already warned about.
 pub(crate) async fn check_definitions(
     cx: &mut Context<'_>,
     reported: &mut BTreeSet<TableName>,
@@ -88,8 +87,8 @@ pub(crate) async fn check_definitions(
     }
 }
 
-/// Whether the server takes the statements of a pass as they were planned, on empty copies of the tables as they are now.
-/// A roll rests on more than that: whether rows can cross between two schemas.
+/// Whether the pass's statements still succeed on empty copies of the current tables. Only TOI and row changes qualify: a roll
+/// also depends on rows replicating between the two schemas.
 async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError> {
     let by_server = |pass: &Pass| matches!(pass.method, Method::Toi | Method::Rows);
     let Some(method) = cx.plan.passes.get(cx.pass).filter(|pass| by_server(pass)).map(|pass| pass.method) else {
@@ -118,7 +117,7 @@ async fn tried(
     (method, dialect): (Method, Dialect),
 ) -> Result<bool, ClusterError> {
     for statement in statements {
-        // How the texts are read must be known.
+        // Session settings could change how the SQL is parsed, so such a statement is not tried.
         if !statement.source.session.is_empty()
             || method == Method::Toi && !is_rehearsed(statement.effect.kind, &statement.execute, dialect)
         {

@@ -1,11 +1,11 @@
-//! The named locks that make the triggers of a watch refuse writes. A session with each node holds them, so they go with this process.
+//! A fence is a named lock that makes a watch's triggers reject writes. Our sessions hold it, so it ends with this process.
 
 use std::collections::BTreeSet;
 
 use crate::cluster::{ClusterError, Session, quote_text};
 use crate::engine::apply::nodes::Nodes;
 
-/// What this process has done about the watches of its plan.
+/// The state of the plan's watches (triggers that record or reject client writes): their fence, and which are created or removed.
 #[derive(Default)]
 pub(crate) struct Watcher {
     pub(crate) fence: Fence,
@@ -13,10 +13,10 @@ pub(crate) struct Watcher {
     pub(crate) removed: BTreeSet<String>,
 }
 
-/// The locks on all nodes.
+/// The named locks, held on every node, that make watch triggers reject client writes.
 #[derive(Default)]
 pub(crate) struct Fence {
-    /// By node.
+    /// The lock-holding session of each node, by node number.
     holders: Vec<Holder>,
 }
 
@@ -61,7 +61,7 @@ impl Fence {
         Ok(())
     }
 
-    /// Gives the lock back. A session that does not answer has lost it.
+    /// Releases the named lock on every node. Errors are ignored: a broken session has lost the lock anyway.
     pub(crate) async fn lower(&mut self, name: &str) {
         for holder in &mut self.holders {
             if let Some(session) = holder.session.as_mut().filter(|_| holder.held.contains(name)) {
@@ -71,18 +71,17 @@ impl Fence {
         }
     }
 
-    /// Whether any lock is held.
     pub(crate) fn is_up(&self) -> bool {
         self.holders.iter().any(|holder| !holder.held.is_empty())
     }
 
-    /// The sessions, by node and thread.
+    /// The node and thread id of each session that holds fence locks.
     pub(crate) fn threads(&self) -> impl Iterator<Item = (String, u64)> {
         let sessions = self.holders.iter().filter_map(|holder| holder.session.as_ref());
         sessions.map(|session| (session.node().to_owned(), u64::from(session.thread_id())))
     }
 
-    /// Gives all locks back.
+    /// Releases all fence locks by closing their sessions.
     pub(crate) async fn close(self) {
         for session in self.holders.into_iter().filter_map(|holder| holder.session) {
             session.close().await;

@@ -21,18 +21,20 @@ impl Gtid {
     }
 }
 
-/// The GTIDs that are reserved for the statements of one pass, in one direction. They go into the journal before the first is used.
+/// The GTIDs that are reserved for the statements of one pass, in one direction. They go into the journal before the first is
+/// used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reserved {
     pub(crate) pass: usize,
     pub(crate) direction: Direction,
-    /// The last GTID before them.
+    /// The last GTID before the reserved range.
     pub(crate) after: Gtid,
     pub(crate) count: usize,
 }
 
 impl Reserved {
-    /// The GTID of the statement at this place of the pass, or of its inverse. Numbers rise in the order in which a node gets them.
+    /// The GTID of the statement at this place of the pass, or of its inverse. Numbers rise in the order in which a node gets
+    /// them.
     pub(crate) fn of(&self, place: usize) -> Gtid {
         self.after.plus(match self.direction {
             Direction::Forward => place + 1,
@@ -45,7 +47,8 @@ impl Reserved {
     }
 }
 
-/// The domain for a cluster. Two clusters that replicate to each other must not share one, and people choose small numbers.
+/// Derives a large GTID domain id from the cluster's UUID. Clusters that replicate to each other must not share one, and people
+/// choose small numbers.
 pub(crate) fn domain(cluster_uuid: &str) -> u32 {
     const FIRST: u32 = 1_000_000_000;
     let digits = cluster_uuid.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());

@@ -1,4 +1,4 @@
-//! The triggers that refuse, while nodes hold different schemas, what only one of these can hold.
+//! Guards: temporary triggers that reject values which only one of the two schemas can hold, while nodes differ.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
 
-/// How often transactions are looked at that began before the triggers.
+/// The interval for polling transactions that began before the guards existed.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Triggers work in the `sql_mode` that they are made in. With these words in it DATE() and CAST() make NULL of a date without a
-/// day, which the column may hold (seen on 10.11.19).
+/// Triggers keep the `sql_mode` of their creation. With the modes removed here, DATE() and CAST() return NULL for a date without
+/// a day, which the column may hold (seen on 10.11.19).
 const ANY_DATE: &str = "\n; SET SESSION sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
 
-/// The triggers of any run on a node: database and name.
+/// The database and name of every guard trigger on a node, from any run.
 pub(crate) async fn guard_triggers(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
     let sql = format!(
         "SELECT trigger_schema, trigger_name FROM information_schema.triggers WHERE LEFT(trigger_name, {}) \
@@ -40,7 +40,7 @@ fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
     statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards.as_ref()?))).collect()
 }
 
-/// Whether a node has every trigger that all need, and every one that only changed nodes can have.
+/// Whether a node has all cluster-wide guard triggers, and whether it has all those that only changed nodes get.
 pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, bool), ClusterError> {
     let guards = guards_of(cx);
     let there = guard_triggers(cx.observer(node).await?).await?;
@@ -48,7 +48,7 @@ pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, 
     Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
 }
 
-/// Makes the triggers that name what only changed nodes have, on this node alone.
+/// Shields a changed node: creates, on it alone, the guard triggers that refer to its new columns.
 pub(crate) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
     let done = state.nodes[node].done;
     for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
@@ -63,7 +63,7 @@ pub(crate) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> 
     Answer::Done
 }
 
-/// Removes from a node what names a column that is about to go.
+/// Drops a node's guard triggers that refer to new columns, before a rollback removes these columns.
 pub(crate) async fn unshield(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
     let guards = guards_of(cx);
     if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
@@ -85,7 +85,7 @@ pub(crate) async fn remove(
     Ok(())
 }
 
-/// A trigger of the pass that is still on some node, in words.
+/// Describes a guard trigger of the pass that is still on some node; `None` if none is found.
 pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
     let guards = guards_of(cx);
     for node in (0..cx.nodes.len()).filter(|_| !guards.is_empty()) {
@@ -100,7 +100,7 @@ pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
     None
 }
 
-/// Makes the triggers of the pass on every node, and sees that every node has them.
+/// Creates the pass's guard triggers and helper tables on every node, and verifies the triggers.
 pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
     let guards = guards_of(cx);
     for (place, guards) in &guards {
@@ -158,8 +158,8 @@ pub(crate) async fn add_missing(
     Ok(())
 }
 
-/// Waits until no transaction is left that began before now: it may not see rows that were written before the triggers
-/// were there, and so neither would they.
+/// Waits for all transactions that are older than the guards. Their snapshots, and so their triggers, could miss rows written
+/// before the guards existed.
 async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
     let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
     let deadline = Instant::now() + cx.plan.policy.drain_timeout;
@@ -197,7 +197,7 @@ async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
 
 /// Removes the triggers of the pass from every node, and then the tables that they write to.
 pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
-    // Whoever would hold the statements up is waited for: clients would wait with them.
+    // Wait for lock holders first: clients would queue behind a blocked DROP TRIGGER.
     match wait_until_clear(cx).await {
         Answer::Done => {}
         other => return other,
@@ -216,7 +216,7 @@ pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
 async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -> Result<(), ClusterError> {
     for node in 0..cx.nodes.len() {
         let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
-        // What rejects rows goes before what lets valid ones pass.
+        // Drop in reverse order: the triggers that reject rows go before those that let valid rows pass.
         remove(cx, node, ours.rev()).await?;
     }
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {

@@ -1,9 +1,7 @@
-//! Tables that are in use at every look: perhaps by LOCK TABLES, which a server without `metadata_lock_info` does not show
-//! from any other use.
+//! Detects LOCK TABLES by sampling, on a server without `metadata_lock_info`.
 //!
-//! LOCK TABLES keeps its tables in use for as long as it is held, so one look at which a table is not in use proves that
-//! nobody holds it. A table that is in use at every look is one that clients and appliers hardly ever let go; then most
-//! looks meet somebody at work who names it. Where they do not, it is taken for locked.
+//! LOCK TABLES keeps its tables in use, so one sample in which a table is free proves that it is not locked. A table that is in
+//! use in every sample counts as busy if running statements name it in most samples, and otherwise as locked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,28 +9,26 @@ use std::time::Duration;
 use crate::plan::check::names;
 use crate::plan::facts::TableName;
 
-/// How long a table that is in use by clients at work is looked at, for a moment at which it is not: then nobody holds it by
-/// LOCK TABLES.
+/// How long a table in use is sampled. A single sample in which it is free rules out LOCK TABLES.
 pub(crate) const DOUBT: Duration = Duration::from_secs(1);
 
-/// A table: its database and its name.
 pub(crate) type Table = (String, String);
 
-/// Whether a table of the plan is that one.
+/// Whether the two name the same table, ignoring case.
 pub(crate) fn is(table: &TableName, (database, name): &Table) -> bool {
     table.database.eq_ignore_ascii_case(database) && table.table.eq_ignore_ascii_case(name)
 }
 
-/// The tables of one node that were in use at every look so far.
+/// The tables of one node that were in use in every sample so far.
 #[derive(Debug, Default)]
 pub(crate) struct InUse {
     looks: u32,
-    /// At how many looks somebody at work named it.
+    /// For each table, the number of samples in which a running statement named it.
     named: BTreeMap<Table, u32>,
 }
 
 impl InUse {
-    /// Takes a look in: the tables in use, and the texts of whoever is at work.
+    /// Adds a sample: the tables in use, and the texts of the running statements.
     pub(crate) fn note_use(&mut self, in_use: &BTreeSet<Table>, at_work: &[String]) {
         match self.looks {
             0 => self.named = in_use.iter().map(|table| (table.clone(), 0)).collect(),
@@ -44,7 +40,7 @@ impl InUse {
         }
     }
 
-    /// Those that were in use at every look; and of each, whether most looks met somebody who named it.
+    /// The tables in use in every sample, each with whether running statements named it in at least half of them.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (&Table, bool)> {
         self.named.iter().map(|(table, named)| (table, named * 2 >= self.looks))
     }

@@ -13,11 +13,11 @@ use crate::engine::runtime::node_state::{Look, one_of_each};
 use crate::event::Event;
 use crate::run::{Goal, State};
 
-/// So many times what a question may take in a plan it may take here: the nodes serve clients meanwhile, and a run that
-/// stops half-way costs more.
+/// During a run, a row check gets this multiple of its planning timeout: the nodes serve clients, and stopping half-way costs
+/// more.
 const MORE_TIME: u32 = 10;
 
-/// After so long somebody wants to know what is waited for.
+/// A row check that takes longer than this is reported as a wait.
 const NOTICEABLE: Duration = Duration::from_secs(1);
 
 async fn misfit(
@@ -44,7 +44,8 @@ async fn misfit(
                         limit.as_secs_f64()
                     )));
                 }
-                // A statement before it in the pass makes the column, and has not come here yet: it holds no value.
+                // An earlier statement of the pass adds the column and has not run on this node yet, so there is no value to
+                // check.
                 Err(error) if error.names_nothing() => {}
                 Err(error) => return Err(error),
             }
@@ -54,20 +55,20 @@ async fn misfit(
     connector.observe(node, ask).await
 }
 
-/// The nodes whose rows are being asked, for the next survey. Each answers with the first value that does not fit, or is not known to.
+/// Background checks for values that fit only one of the two schemas. The next survey collects each node's first finding.
 #[derive(Default)]
 pub(crate) struct RowChecks(JoinSet<(usize, Result<Option<String>, ClusterError>)>);
 
 impl RowChecks {
-    /// Asks while a node settles: one node for each number of statements that nodes hold. All of them are in service.
+    /// Starts the row checks while a node settles, on one node of each schema version. All nodes are in service then.
     pub(crate) fn ask_each_schema(&mut self, cx: &Context<'_>, state: &State) {
         let nodes: BTreeMap<usize, usize> =
             state.nodes.iter().enumerate().map(|(number, node)| (node.done, number)).collect();
         self.ask(cx, nodes.into_values());
     }
 
-    /// The last statement is about to be let go on the last node. RSU is proven, so the node applies nothing more before it:
-    /// what another node holds now is all that can have been cut, and what comes later meets the new type everywhere.
+    /// Starts a final row check just before the last statement is released on the last node. RSU is proven, so that node applies
+    /// nothing more: only rows that another node holds now can have been truncated, and later ones meet the new type everywhere.
     pub(crate) fn ask_before_the_last(&mut self, cx: &Context<'_>, state: &State, node: usize, statement: usize) {
         let all = cx.statements().len();
         let others: Vec<usize> = (0..state.nodes.len()).filter(|number| *number != node).collect();
@@ -77,11 +78,10 @@ impl RowChecks {
         }
     }
 
-    /// Puts the questions of the pass to the rows of these nodes. Nodes of one schema hold the same rows, so one of them is
-    /// enough: a question may read the whole table.
+    /// Starts the pass's row checks on these nodes. A check may scan the whole table, so callers pick one node for each schema.
     fn ask(&mut self, cx: &Context<'_>, nodes: impl IntoIterator<Item = usize>) {
         let guards = guards(cx);
-        // It reads what the statement has just read and written, however large that is.
+        // A check reads all that the DDL has just rewritten, so the timeout grows with the DDL's duration.
         let limit = (cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * MORE_TIME).max(cx.last_ddl * 2);
         self.0 = JoinSet::new();
         for node in nodes.into_iter().filter(|_| !guards.is_empty()) {
@@ -90,8 +90,8 @@ impl RowChecks {
         }
     }
 
-    /// Adds the answers of the rows to a survey, and asks them first if that was not done. A run that stops does not wait
-    /// for them, and does not know then what they would have said.
+    /// Adds the results of the row checks to a survey, starting them if necessary. A stopping run marks the rows as unchecked
+    /// instead.
     pub(crate) async fn collect(
         &mut self,
         cx: &mut Context<'_>,

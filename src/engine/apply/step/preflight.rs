@@ -1,5 +1,4 @@
-//! The preflight before each node: whether the cluster can spare it now. A roll may take hours, and what the plan saw
-//! when it began need not hold any more.
+//! The preflight before each node: can the cluster do without it now? A roll may take hours, so the plan's checks may be stale.
 
 use std::time::Duration;
 
@@ -15,10 +14,10 @@ use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{TableName, seen_nodes};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
-/// How long is waited before the nodes are looked at again.
+/// The pause before a failed preflight is repeated.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Asks the rows what the plan could not ask them, because its own statements have changed them since.
+/// Runs the row checks that planning deferred because earlier statements change the rows. Returns `Some` on failure.
 pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
     let limit = cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
     for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
@@ -28,7 +27,7 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
             session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
             for check in &statement.late_checks {
                 let rows = match session.ask(&check.sql, limit).await {
-                    // Another statement of the pass makes the column.
+                    // The column does not exist yet: another statement of the pass adds it.
                     Err(error) if error.names_nothing() => continue,
                     rows => rows?,
                 };
@@ -58,7 +57,7 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
     None
 }
 
-/// Waits until nothing speaks against taking the node out, for as long as a drain may take, where it may pass by itself.
+/// Checks that the node can leave the rotation. Transient obstacles are waited out for up to `drain_timeout`.
 pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
     let answer = spared(cx, node, started).await;
@@ -72,7 +71,7 @@ async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
         cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
     let mut reported = String::new();
     loop {
-        // As long as the questions take is long enough to see a pause; a longer look follows where there is one.
+        // No extra sampling time: the queries take long enough to reveal flow control, and a longer sample follows if they do.
         let mut nodes = observe(&cx.nodes.connector, Duration::ZERO, Duration::ZERO).await;
         nodes.retain(|node| !cx.plan.without.contains(&node.node));
         let scene = CheckInput {
@@ -109,8 +108,8 @@ async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
     }
 }
 
-/// Whether somebody holds a table by LOCK TABLES, where running statements hide that from the checks. A drain would end that
-/// session, such as a dump between two of its statements.
+/// Looks for LOCK TABLES that running statements hide from the other checks. A drain would kill that session, which may be a dump
+/// between two statements.
 async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Result<Option<Finding>, ClusterError> {
     let started = Instant::now();
     let mut watched = InUse::default();

@@ -1,4 +1,4 @@
-//! A node that is out of rotation has lost the cluster, and does not find it again by itself.
+//! Reconnects a drained node that has lost the cluster and does not rejoin by itself.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,19 @@ use crate::cluster::{ClusterError, quote_text};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::node_state::changes_or;
 
-/// How long a node may find its cluster by itself before it is asked to join again.
+/// How long a partitioned node gets to rejoin by itself, before it is made to.
 pub(crate) const BY_ITSELF: Duration = Duration::from_secs(5);
 
-/// Watches for such a node.
+/// Tracks a drained node that is outside the primary component.
 #[derive(Default)]
 pub(crate) struct Rejoin {
-    /// The node, and since when it is alone.
+    /// The node, and when it was first seen outside the primary component.
     lost: Option<(usize, Instant)>,
 }
 
 impl Rejoin {
-    /// A node whose DDL ended while the others had no quorum stays alone for ever: it was paused when they came back. It is
-    /// made to join again, once nothing runs there and the others are a cluster.
+    /// Makes a partitioned node rejoin, once no DDL runs there and the others have quorum. A node whose DDL ended while the
+    /// others had no quorum would stay alone for ever, because it was paused when they came back.
     pub(crate) async fn watch_node(&mut self, cx: &mut Context<'_>, node: usize) {
         match self.try_rejoin(cx, node).await {
             Ok(Some(text)) => cx.hint(text),

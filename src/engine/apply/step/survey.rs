@@ -1,4 +1,4 @@
-//! A survey: every node is looked at, and where the pass rolls every balancer.
+//! A survey reads the state and schema of every node and, for a roll, of every balancer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,16 +23,15 @@ use crate::run::{Answer, Goal, Place, Seen, State};
 /// How long a survey waits for a node that applies more slowly than the others.
 const LEVEL_WITHIN: Duration = Duration::from_secs(1);
 
-/// The driver of the surveys.
 #[derive(Default)]
 pub(crate) struct Surveyor {
     pub(crate) rows: RowChecks,
-    /// The tables of which it was said that somebody else has changed them.
+    /// The tables for which a change by somebody else was already reported.
     changed: BTreeSet<TableName>,
 }
 
 impl Surveyor {
-    /// Looks at every node and, where the pass rolls, at every balancer.
+    /// Reads the state and schema of every node and, for a roll, of every balancer.
     pub(crate) async fn survey(&mut self, cx: &mut Context<'_>, turns: &mut Turns, state: &State) -> Answer {
         let started = Instant::now();
         // A run that was resumed may find its statement still running.
@@ -57,10 +56,11 @@ impl Surveyor {
             let mut schemas = looks.iter().flatten().map(|look| &look.schema);
             schemas.next().is_some_and(|first| schemas.any(|other| other != first))
         };
-        // What another node has done in a moment, such as the journal's own tables, is done here in a moment.
+        // Wait briefly for replicated DDL, such as that of the journal's tables: what was quick on one node is quick on the
+        // others.
         let soon = Instant::now() + LEVEL_WITHIN;
         let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
-        // And a session shows its statement a moment longer than it takes to answer it.
+        // Also, a statement stays in the process list for a moment after it was answered.
         let applying =
             |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied || is_toi && state.method.sent());
         while looks.iter().flatten().any(applying) && Instant::now() < soon {
@@ -69,19 +69,19 @@ impl Surveyor {
         }
         let untouched = state.all_hold(0);
         if (state.method.sent() || untouched) && differ(&looks) {
-            // A node that is slower than the others is none that has ignored the statement, or that differs from them.
+            // Wait for the appliers, so that a slow node is not mistaken for one that ignored the statement or differs.
             lagging = wait_for_appliers(cx).await;
             looks = look_at_nodes(cx, &objects).await;
         }
         // The plan checked the rows for the first pass; later passes meet rows that were not checked.
         let under_way = state.method.sent() || state.flight.is_some();
         let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
-        // Reading all rows may take long, and a node that has just been emptied is out meanwhile: they were asked before it left.
+        // Skip the slow row checks while a drained node waits: they ran before its drain.
         let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
         if state.method.window().is_there() && !emptied || begins {
             self.rows.collect(cx, state, &mut looks).await;
         }
-        // A copy that has begun may have a hidden column there.
+        // Skip the drift check once a copy has begun, because the table may have a shadow column.
         if begins && !state.method.copy().is_there() {
             check_definitions(cx, &mut self.changed, &mut looks).await;
         }
@@ -133,9 +133,8 @@ async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Lo
     join_all(nodes.map(|(observer, node)| read_node(observer, connector, node, objects))).await
 }
 
-/// Waits a moment for the nodes that have not applied what another one has by now. Those that still have not, in
-/// words. A definition changes a little before `wsrep_last_committed` does, so this is asked after the schemas were
-/// read.
+/// Waits briefly for nodes that lag behind the most advanced one, and describes those that still do. Call it after reading the
+/// schemas: a definition changes a little before `wsrep_last_committed` does.
 async fn wait_for_appliers(cx: &mut Context<'_>) -> Vec<Option<String>> {
     let mut reached = Vec::new();
     for node in 0..cx.nodes.len() {
@@ -197,7 +196,7 @@ fn seen_of(
 
 async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [Seen]) {
     if cx.run.fleet.labels().next().is_none() {
-        // No balancer shows a drain, so a node is out from its drain until it is admitted.
+        // Without a balancer, a node counts as out of rotation from its drain until it is admitted.
         return seen.iter_mut().for_each(|it| it.serving = !it.remembered);
     }
     for (label, view) in cx.run.fleet.observe_patiently().await {

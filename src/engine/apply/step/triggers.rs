@@ -21,15 +21,15 @@ use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{Dialect, quote_name, with_definer, without_secrets};
 
-/// How long a statement may try to get its table on one node.
+/// How long a trigger statement is retried on one node while it cannot lock its table.
 const LOCAL: Duration = Duration::from_secs(60);
-/// How long it waits for its table at a time, at first.
+/// The initial time limit of one attempt to lock the table.
 ///
-/// Nobody can write to the table meanwhile. A client's write may wait for one of another node that is to be applied before it, and
-/// that one waits for the statement, which waits for the client: nothing moves until the statement gives up. The writes of a
-/// cluster stood for 940 ms with `lock_wait_timeout = 1`, and for 12 ms with this (10.11.19, four clients).
+/// Nobody can write to the table meanwhile. A client's write may wait for an earlier write set from another node, which waits for
+/// the statement, which waits for the client: nothing moves until the statement gives up. A cluster's writes stalled for 940 ms
+/// with `lock_wait_timeout = 1`, and for 12 ms with this (10.11.19, four clients).
 const WAIT: Duration = Duration::from_millis(20);
-/// How often a node is asked whether a trigger is gone.
+/// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
 
 /// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
@@ -37,14 +37,14 @@ pub(crate) fn needs_toi(error: &ClusterError) -> bool {
     error.code() == Some(server_error::SPECIFIC_ACCESS_DENIED_ERROR) || error.is_read_only()
 }
 
-/// Whose trigger it is, and what belongs before the statement for it.
+/// The definer of a trigger, and the session setup to run before its statement.
 struct Owner {
     account: String,
     before: String,
 }
 
-/// Runs a migration's statement about a trigger on one node after the other. `None` where that is not possible, and nothing
-/// was done: the account may not run it outside of replication, or the client's text is in another character set.
+/// Runs a migration's CREATE or DROP TRIGGER on each node in turn, unreplicated. Returns `None`, with nothing done, if the
+/// account lacks the privilege or the client's SQL is in another character set.
 pub(crate) async fn on_each_node(
     cx: &mut Context<'_>,
     statement: usize,
@@ -66,7 +66,7 @@ pub(crate) async fn on_each_node(
     let started = Instant::now();
     let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
     for node in 0..cx.nodes.len() {
-        // Not as it was written: a server may have lost the file that names the table, see `drop_trigger`.
+        // Drop through `drop_trigger`, not as written: the server may have lost the file that names the trigger's table.
         let there = match dropped {
             Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await.map(|table| table.is_some()),
             None => Ok(false),
@@ -83,7 +83,7 @@ pub(crate) async fn on_each_node(
     Some(ended_everywhere(cx, statement, started, outcome, true))
 }
 
-/// The end of a statement for all nodes. `reported` says whether it is reported.
+/// Turns the outcome of a cluster-wide statement into an answer and records its time. With `reported`, also emits an event.
 pub(crate) fn ended_everywhere(
     cx: &mut Context<'_>,
     statement: usize,
@@ -139,7 +139,7 @@ pub(crate) async fn drop_trigger(
     let name = format!("{}.{}", quote_name(database), quote_name(trigger));
     let drop = format!("DROP TRIGGER IF EXISTS {name}");
     match on_node(nodes, node, "", &drop, gtid).await {
-        // Where another node was quicker, this does nothing.
+        // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if needs_toi(&error) => {
             let mut session = nodes.session(if error.is_read_only() { nodes.writer } else { node }).await?;
             session.execute(&drop, None).await?;
@@ -197,8 +197,8 @@ async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<Str
     }))
 }
 
-/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again. Without a
-/// `gtid` it stays out of the binary log.
+/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again. Without
+/// a `gtid` it stays out of the binary log.
 pub(crate) async fn on_node(
     nodes: &mut Nodes,
     node: usize,
@@ -220,8 +220,8 @@ pub(crate) async fn on_node(
         let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
         session.query_all(&format!("SELECT 1{before}")).await?;
         let attempt = async {
-            // A server that is stopped while it reads the table's triggers takes them for broken, and keeps the table so for its
-            // clients. What was opened before is not read again.
+            // Open the table before setting the timeout. A server that is interrupted while it loads triggers takes them for
+            // broken, also for its clients; an open table is not loaded again.
             if let Some(open) = &open {
                 session.query(open).await?;
             }
@@ -237,7 +237,7 @@ pub(crate) async fn on_node(
                 return Ok(());
             }
             Err(error) if error.code().is_some_and(|code| TRY_AGAIN.contains(&code)) && Instant::now() < deadline => {
-                // Writers have as long as they had to wait.
+                // Give the blocked writers as much time as they had to wait.
                 sleep(wait).await;
                 // A slow node needs longer for the statement itself.
                 wait = wait.mul_f64(1.5).min(Duration::from_secs(1));

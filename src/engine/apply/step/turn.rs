@@ -1,5 +1,5 @@
-//! The turn of one node around its statement: drain, desync, catch up, admit, settle. It belongs to no method: TOI needs it too, to
-//! repair a node that has ignored a statement.
+//! A node's turn is the sequence around its statement: drain, desync, catch up, admit, settle. It belongs to no method, because
+//! TOI needs it too, to repair a node that has ignored a statement.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -18,27 +18,26 @@ use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
 
-/// How often progress is reported.
 const PROGRESS: Duration = Duration::from_millis(500);
-/// How long a node may stand still while it catches up.
+/// How long a node may apply no write set while it catches up, before the step fails.
 const STANDSTILL: Duration = Duration::from_secs(120);
 /// How long a node may take from `wsrep_desync=OFF` to Synced.
 const SYNCED_WITHIN: Duration = Duration::from_secs(60);
 
-/// The driver of the turns.
+/// Takes nodes out of rotation for their statements and puts them back, and remembers their balancer state.
 #[derive(Default)]
 pub(crate) struct Turns {
-    /// What the balancers held for each node that is out. It goes into the journal.
+    /// The balancer state of each drained node from before its drain. It is saved in the journal.
     pub(crate) out: BTreeMap<String, FleetSaved>,
     pub(crate) rejoin: Rejoin,
-    /// What the balancers held for the nodes that are back.
+    /// The saved balancer state of the nodes that are back in rotation.
     returned: BTreeMap<String, FleetSaved>,
-    /// It was said that a balancer has other settings than at the beginning.
+    /// Whether a change of a balancer's configuration was already reported.
     settings_reported: bool,
 }
 
 impl Turns {
-    /// Remembers what is in the balancers for a node, so that it is in the journal before it is changed.
+    /// Saves a node's balancer state, so that the journal has it before the drain changes it.
     pub(crate) async fn remember(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let name = cx.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
@@ -54,7 +53,7 @@ impl Turns {
         Ok(())
     }
 
-    /// Takes a node out of every balancer and proves that no client is left on it. Asked to stop, it ends between the two.
+    /// Drains a node in every balancer, then waits until no client is left on it. A stop request interrupts only the wait.
     pub(crate) async fn drain(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
         let (started, name) = (Instant::now(), cx.name(node));
         let saved =
@@ -71,14 +70,14 @@ impl Turns {
         Ok(Answer::Done)
     }
 
-    /// Remembers what is in the balancers for a standby, if it has clients of the writer.
+    /// Saves the balancer state of a standby that has taken over the writer's clients.
     pub(crate) async fn remember_stand_in(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
         let traffic = cx.run.fleet.traffic_patiently().await.map_err(|error| balancer_fault(cx, error))?;
         if traffic.stands_in(&cx.name(node), &writer.node) { self.remember(cx, node).await } else { Ok(()) }
     }
 
-    /// Leaves a standby as it was before the writer's turn. A drain sends the writer's clients back.
+    /// Restores a standby after the writer's turn: drains it briefly to send the writer's clients back, and resets `read_only`.
     pub(crate) async fn hand_back(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
         let (name, is_drained) = (cx.name(node), self.out.contains_key(&cx.name(node)));
         let Some(writer) = &cx.plan.writer else { return Ok(Answer::Done) };
@@ -92,7 +91,7 @@ impl Turns {
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
 
-    /// A balancer that was reloaded has forgotten the drain, and sends clients to a node that answers no COMMIT. It is set again.
+    /// Drains the node again if a reloaded balancer has forgotten the drain. Clients would hang in COMMIT on that node.
     pub(crate) async fn keep_drained(&mut self, cx: &mut Context<'_>, node: usize) {
         let Some(saved) = self.out.get_mut(&cx.name(node)) else { return };
         match drain::keep_drained(&mut cx.run, saved).await {
@@ -103,13 +102,13 @@ impl Turns {
                     cx.hint(format!("The configuration of a load balancer was changed: {error}"));
                 }
             }
-            // One that cannot be seen for a moment is asked again soon.
+            // The balancer is unreachable for now. The next call tries again.
             Err(error) => tracing::debug!("The drain of {} could not be confirmed: {error}", saved.node),
         }
     }
 
-    /// Why the drained node is no longer known to be empty: sessions that have come to it would hang in COMMIT. On the way
-    /// back the statement is sent all the same: a node that stays as it is would keep them away from their data for longer.
+    /// Checks that the drained node is still empty, and returns why not: new sessions would hang in COMMIT. A rollback skips the
+    /// check, because leaving the node as it is would keep these clients from their data for longer.
     pub(crate) async fn came_back(
         &mut self,
         cx: &mut Context<'_>,
@@ -231,8 +230,8 @@ impl Turns {
         Ok(Answer::Done)
     }
 
-    /// A balancer that was reloaded may have taken the state of its servers from an old file, in which a node is out that was put
-    /// back since. Returns whether it serves again. Another node may be out meanwhile, so the run's own state stays as it is.
+    /// Readmits a node that a reloaded balancer took out again from an old state file. Returns whether the node serves. Another
+    /// node may be drained meanwhile, so the run's own state is not changed.
     pub(crate) async fn admit_again(&mut self, cx: &mut Context<'_>, node: usize) -> bool {
         let name = cx.name(node);
         let Some(saved) = self.returned.get(&name).filter(|_| !self.out.contains_key(&name)).cloned() else {
@@ -256,7 +255,7 @@ impl Turns {
     }
 }
 
-/// A balancer's error as the run shows it: what is left behind and what helps come as hints.
+/// Turns a balancer's error into a fault, and reports its advice as hints.
 fn balancer_fault(cx: &Context<'_>, error: Error) -> Fault {
     let fault = failed(error.to_string());
     error.advice().into_iter().for_each(|hint| cx.hint(hint));
@@ -293,7 +292,6 @@ async fn set_read_only(cx: &mut Context<'_>, node: usize, on: bool) -> Result<()
     Ok(())
 }
 
-/// Sets `wsrep_desync=ON`.
 pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
     let answer = async { set_desync(cx.observer(node).await?, true).await }.await;
@@ -305,8 +303,8 @@ pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
     }
 }
 
-/// Waits while a node that is back serves. In a window the rows are asked at the end of that time instead of after it:
-/// the statement has read and written the table, so a question that only reads it takes no longer.
+/// Waits the settle time while a readmitted node serves. In a conversion window, the row checks overlap the end of the wait: they
+/// only read the table, so they take no longer than the DDL did.
 pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usize, state: &State) -> Answer {
     let time = cx.plan.policy.settle;
     if state.goal == Goal::Stop || time.is_zero() {

@@ -17,17 +17,17 @@ use crate::sql::TableName;
 use crate::verify::rows::{RowComparison, RowVerdict};
 
 const REPORTED: Duration = Duration::from_secs(1);
-/// How long a node may take to say whether it was voted out. The run has stopped, and somebody waits for its last word.
+/// How long a node may take to say whether it was voted out. It is short, because the user is waiting for the run's result.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Compares what the ending calls for, and puts the result into it. Gives the tables that hold the same rows on all nodes.
+/// Compares rows across nodes if the run's outcome calls for it, and updates `ending`. Returns the tables found equal.
 pub(crate) async fn at_the_end(
     cx: &mut Context<'_>,
     state: &State,
     ending: &mut Ending,
     signals: &mut Signals,
 ) -> Vec<String> {
-    // `abort` is the way to end a run whose rows stay different.
+    // A rollback compares nothing, because `abort` is the way to end a run whose rows stay different.
     if cx.plan.policy.verify_rows == VerifyRows::Never || state.goal == Goal::Back {
         return Vec::new();
     }
@@ -50,7 +50,7 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
     let comparison = compare(cx, &nodes, tables, signals).await;
     match comparison.verdict() {
         RowVerdict::Equal => return comparison.tables.iter().map(|table| table.table.to_string()).collect(),
-        // The change itself is complete and verified. That stays true, and the last line says what is not known.
+        // The schema change is complete and verified, so the outcome stays. Only the text mentions the uncompared rows.
         RowVerdict::Unknown => ending.text = format!("Not all rows were compared. {}", open_questions(&comparison)),
         RowVerdict::Different => {
             ending.outcome = Outcome::Unknown;
@@ -64,7 +64,7 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
     Vec::new()
 }
 
-/// A node is voted out when it cannot apply a row. Whether the others agree says whether any of them can be its donor.
+/// If a node was voted out for failing to apply a row, compares the others' rows: that shows whether any can be its donor.
 async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, signals: &mut Signals) {
     let is_out = async |node: &Node| {
         let state = async |session: &mut Session| {
@@ -134,7 +134,7 @@ fn open_questions(comparison: &RowComparison) -> String {
     format!("Not compared: {} `schema verify --rows` compares them.", not_compared(comparison).join(" "))
 }
 
-/// It goes into the journal, so it names no key: that may be a person's name or address.
+/// Describes the differing tables. The text goes into the journal, so it names no key: a key may be personal data.
 fn differences(comparison: &RowComparison) -> String {
     let tables = comparison.tables.iter().filter(|table| table.verdict() == RowVerdict::Different);
     let names: Vec<String> = tables.map(|table| table.table.to_string()).collect();

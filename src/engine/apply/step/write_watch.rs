@@ -1,4 +1,5 @@
-//! Watches at work: their triggers are made and removed, fences go up and down, and backfills are replayed on what clients have written.
+//! A watch is a set of triggers that record client writes to a table, or reject them while a fence is up. This module creates and
+//! removes watches, raises and lowers fences, and replays backfills on the recorded rows.
 
 use super::guards;
 use crate::cluster::ClusterError;
@@ -10,7 +11,7 @@ use crate::server_error;
 
 const WRITTEN_COLUMNS: &str =
     "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
-/// Literals in the triggers are as SHOW CREATE TABLE prints them.
+/// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
 pub(crate) const PLAIN_MODE: &str = "; SET SESSION sql_mode = ''";
 
 /// Every watch, with the statement at which it ends.
@@ -18,19 +19,19 @@ fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
     plan.statements.iter().flat_map(|statement| statement.watches.iter().map(|watch| (statement.index, watch)))
 }
 
-/// The last statement of the pass before, and that of the present one.
+/// The indexes of the last statement of the previous pass, and of the current pass.
 fn bounds(cx: &Context<'_>) -> (usize, usize) {
     let last = |pass: Option<usize>| cx.plan.passes.get(pass?)?.statements.last().copied();
     (last(cx.pass.checked_sub(1)).unwrap_or(0), last(Some(cx.pass)).unwrap_or(usize::MAX))
 }
 
-/// Before a pass: removes the watches that have ended, and makes those that begin. Why that failed, where it did.
+/// Before a pass: drops the triggers of watches that have ended, and creates those that begin. Returns `Some` on failure.
 pub(crate) async fn begin(cx: &mut Context<'_>) -> Option<Answer> {
     try_begin(cx).await.err().map(answer)
 }
 
 async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    /// The migration locks a view, or a table that it has dropped.
+    /// Tolerated for LOCK TABLES: the migration may lock a view, or a table that it has dropped.
     const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
     let (passed, last) = bounds(cx);
     remove(cx, passed).await?;
@@ -51,7 +52,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
             }
         }
         cx.watcher.made.insert(watch.name.clone());
-        // What other nodes have written without the triggers is here before the first row is read.
+        // Before reading any row, wait for what other nodes wrote before they had the triggers.
         cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     }
     Ok(())
@@ -60,7 +61,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
     for watch in watches {
         cx.watcher.fence.raise(&cx.nodes, &watch.name).await?;
-        // No drain waits for its sessions.
+        // A drain must not wait for the sessions that hold the fence.
         let new: Vec<_> = cx.watcher.fence.threads().filter(|thread| !cx.request.aside.contains(thread)).collect();
         cx.request.aside.extend(new);
     }
@@ -72,12 +73,12 @@ fn ending<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
     cx.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
 }
 
-/// Whether the pass is a statement in TOI for which the last writes are caught up behind a fence.
+/// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
 pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
     cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && !ending(cx).is_empty()
 }
 
-/// Replays the backfills that the pass rests on. With `last`, no more such writes are let in. Why that failed, where it did.
+/// Replays backfills on the rows that clients have written since. With `last`, fences writes first. Returns `Some` on failure.
 pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer> {
     let refused = |fault: Fault| Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
     if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last) {
@@ -128,7 +129,7 @@ async fn close(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterEr
     Ok(())
 }
 
-/// After a pass, or when it cannot go on: lets clients write again where a watch ends with it.
+/// Lowers the fences of the watches that end with the current pass, after it has finished or failed.
 pub(crate) async fn lower(cx: &mut Context<'_>) {
     let (_, last) = bounds(cx);
     for (_, watch) in all(cx.plan).filter(|(until, _)| *until <= last) {
@@ -136,7 +137,7 @@ pub(crate) async fn lower(cx: &mut Context<'_>) {
     }
 }
 
-/// Before a pass: lets clients write again where a watch has ended with an earlier one, and no other needs its fence.
+/// Before a pass: lowers the fences of watches that ended earlier, unless a current watch shares the fence.
 pub(crate) async fn lower_ended(cx: &mut Context<'_>) {
     let (plan, (passed, last)) = (cx.plan, bounds(cx));
     let is_needed = |name: &str| all(plan).any(|(until, it)| it.name == name && it.from <= last && until > passed);
@@ -147,7 +148,7 @@ pub(crate) async fn lower_ended(cx: &mut Context<'_>) {
 
 /// Removes the triggers of the watches that end at this statement or before it.
 async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError> {
-    // Two locks of one table have the same triggers.
+    // Two LOCK TABLES of one table share their triggers, so keep those that a later watch still needs.
     let (ended, later): (Vec<_>, Vec<_>) = all(cx.plan).partition(|(until, _)| *until <= passed);
     let is_needed = |watch: &Watch| later.iter().any(|(_, it)| it.name == watch.name && it.from <= passed);
     for (until, watch) in ended {
@@ -164,7 +165,7 @@ async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError>
     Ok(())
 }
 
-/// Lets all writes pass. `for_good`: the run is over, so the triggers and their records go too.
+/// Lowers all fences. With `for_good` the run is over, so the watch triggers and their recorded keys are dropped too.
 pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), ClusterError> {
     std::mem::take(&mut cx.watcher.fence).close().await;
     if !for_good {
@@ -179,7 +180,7 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     Ok(())
 }
 
-/// What a run that stops half-way leaves of its watches, in a sentence.
+/// A sentence about the watch triggers that a stopped run leaves in place, if there are any.
 pub(crate) fn left(cx: &Context<'_>) -> Option<String> {
     let (passed, last) = bounds(cx);
     let (_, watch) = all(cx.plan).find(|(until, watch)| *until > passed && watch.from <= last)?;

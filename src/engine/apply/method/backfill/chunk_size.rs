@@ -1,49 +1,47 @@
-//! How many rows a chunk of a backfill has, and how long the clients have the cluster to themselves after it.
+//! Sizes the chunks of a backfill, and the pause that leaves the cluster to the clients after each chunk.
 
 use std::time::Duration;
 
-/// How long the server may work on the rows of a part, without the commit. The other nodes apply it as one piece, and clients wait for that: parts of 15 ms made the longest wait of
-/// ten seconds nearly five times as long as on an idle cluster, parts of 5 ms two and a half times. They change nearly as many rows a
-/// second.
+/// The target time for a chunk's row work, without the commit. Other nodes apply a chunk as one write set while clients wait: 15
+/// ms chunks made the longest wait in ten seconds nearly five times that of an idle cluster, 5 ms chunks two and a half times.
+/// Both change nearly as many rows a second.
 const PART: Duration = Duration::from_millis(5);
-/// The same where the node is far away. A part's eight round trips would take a hundred times as long as its work, so it may work for
-/// a third of one, up to this.
+/// The upper limit of a chunk's target time on a distant node. There a chunk's eight round trips would take a hundred times as
+/// long as its work, so the target grows to a third of a round trip.
 const FAR_PART: Duration = Duration::from_millis(20);
-/// After a part the clients have twice the time that it took, but no more than this.
+/// The longest pause after a chunk. Below this limit, the pause is twice the chunk's duration.
 const REST: Duration = Duration::from_millis(60);
-/// One part may be slow by chance: the size changes with the median of so many.
+/// The chunk size is adjusted by the median time of this many chunks, because a single one may be slow by chance.
 const SAMPLE: usize = 5;
 
-/// Rows of the first part.
+/// The number of rows in the first chunk.
 const FIRST: u64 = 250;
-/// The fewest rows of a part.
 const LEAST: u64 = 50;
-/// The fewest where half as many rows take no less time: a part reads much, however few of them change. With 250 rows
-/// instead, a change took more than twice as long.
+/// The minimum chunk size once halving it has saved no time, as when a chunk reads much however few rows it changes. With 250
+/// rows instead, a backfill took more than twice as long.
 const LEAST_OF_SLOW: u64 = 1_000;
-/// After so many changes of the size fewer rows are tried again: the disk may have been slow for a moment.
+/// After this many size adjustments, small chunks are tried again: the disk may have been slow only for a moment.
 const TRY_AGAIN: u32 = 50;
-/// The most rows of a part.
 const MOST: u64 = 20_000;
 
-/// How long the clients have the cluster to themselves after a part that took so long.
+/// The pause after a chunk that took `time`, in which clients have the cluster to themselves.
 pub(crate) fn rest(time: Duration) -> Duration {
     (time * 2).min(REST)
 }
 
-/// Finds the size of the parts.
+/// Adapts the number of rows in a chunk to the measured chunk times.
 #[derive(Debug)]
 pub(crate) struct ChunkSize {
     size: u64,
-    /// How long the server may work on a part.
+    /// The target time for the row work of one chunk.
     part: Duration,
     least: u64,
     /// The most rows that the server takes in one write set, as far as that is known.
     most: u64,
-    /// Changes of the size since the fewest rows were last set.
+    /// The number of size adjustments since `least` was last set.
     since: u32,
     times: Vec<Duration>,
-    /// The size before it was halved, and how long its parts took.
+    /// The chunk size before the last halving, and its median time.
     larger: Option<(u64, Duration)>,
 }
 
@@ -52,20 +50,19 @@ impl ChunkSize {
         Self { size: FIRST, part: PART, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
     }
 
-    /// For a node that is so far away.
+    /// Starts with a chunk size and a target time that suit this network round trip.
     pub(crate) fn at_distance(round_trip: Duration) -> Self {
         let part = (round_trip / 3).clamp(PART, FAR_PART);
         Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
-    /// Rows of the next part.
     pub(crate) fn size(&self) -> u64 {
         self.size.min(self.most)
     }
 
-    /// A part took so long. How long to rest after it.
+    /// Records the duration of a chunk and adapts the size. Returns how long to pause before the next chunk.
     pub(crate) fn took(&mut self, time: Duration) -> Duration {
-        // Far away, five parts take seconds: one that was much too small is enough to know.
+        // On a distant node five chunks take seconds, so one very fast chunk is enough to double the size.
         if self.part > PART && time * 2 < self.part {
             self.size = (self.size * 2).min(MOST);
             self.times.clear();
@@ -86,7 +83,7 @@ impl ChunkSize {
         if self.since > TRY_AGAIN {
             (self.least, self.since) = (LEAST, 0);
         }
-        // Where one of them was fast, the others had to wait for something else.
+        // Halving saved no time, so go back to larger chunks. If any chunk was fast, the others only waited for something else.
         if let Some((size, time)) = self.larger.take()
             && fastest > self.part
             && median * 4 > time * 3
@@ -105,12 +102,12 @@ impl ChunkSize {
         self.larger = self.larger.filter(|(size, _)| self.size * 2 <= *size);
     }
 
-    /// A part lost against clients, or waited for them: fewer rows meet fewer of them. For a while that may be a single row.
+    /// Halves the size after a lock conflict with clients: fewer rows conflict less. For a while a chunk may be a single row.
     pub(crate) fn lost(&mut self) {
         *self = Self { size: (self.size / 2).max(1), part: self.part, most: self.most, ..Self::new() };
     }
 
-    /// The server has refused a part for its size. No later one is as large.
+    /// Caps later chunks at half the current size, after the server refused a write set as too large.
     pub(crate) fn too_large(&mut self) {
         self.most = (self.size() / 2).max(1);
     }
@@ -120,7 +117,7 @@ impl ChunkSize {
 mod tests {
     use super::*;
 
-    /// The size after many parts that take this long.
+    /// The chunk size after 200 chunks, where `time` gives the microseconds for a number of rows.
     fn settles(time: impl Fn(u64) -> u64) -> u64 {
         let mut pace = ChunkSize::new();
         for _ in 0..200 {

@@ -1,4 +1,4 @@
-//! One statement, chunk after chunk along the primary key.
+//! Runs one backfill statement in chunks along the primary key.
 
 use std::time::Duration;
 
@@ -17,17 +17,15 @@ use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::event::Event;
 use crate::plan::PlannedStatement;
 
-/// How often progress is reported.
 const PROGRESS: Duration = Duration::from_secs(1);
 
-/// A trigger that runs for the rows of a table.
 struct Trigger {
     name: String,
     before_update: bool,
     body: String,
 }
 
-/// The user's triggers on the table that divides a statement.
+/// The user's triggers on the chunked table, without this program's guard triggers.
 async fn triggers(cx: &mut Context<'_>, parts: &Chunks) -> Result<Vec<Trigger>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
                             FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
@@ -39,7 +37,7 @@ async fn triggers(cx: &mut Context<'_>, parts: &Chunks) -> Result<Vec<Trigger>, 
     Ok(all)
 }
 
-/// Why the parts would not equal the whole, by what only the server knows at this point.
+/// Why running the statement in chunks could give another result than running it whole, judged by the live triggers and EXPLAIN.
 pub(super) async fn objection(
     cx: &mut Context<'_>,
     session: &mut Session,
@@ -55,7 +53,7 @@ pub(super) async fn objection(
             return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
         }
     }
-    // Two rows with one key are rare, and SQL leaves open which of them stays. That is no reason to stop a large change.
+    // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
     if parts.in_order && !statement.rows.as_ref().is_some_and(|rows| rows.large) {
         let plan =
             session.one(&format!("EXPLAIN {}", statement.execute), crate::engine::scratch::session::LIMIT).await?;
@@ -70,7 +68,7 @@ pub(super) async fn objection(
     Ok(None)
 }
 
-/// Runs what is left of the statement. The rows that it changed, those of earlier tries included.
+/// Runs the remaining chunks of the statement, starting at `mark`. Returns the changed rows, including earlier attempts.
 pub(super) async fn run(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -95,7 +93,7 @@ pub(super) async fn run(
     if !mark.done {
         report_started(cx, open.session.node(), statement);
     }
-    // The parts are one statement to whoever wrote it, and have one NOW(). But a stamp must not go back.
+    // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
     if !parts.stamps && triggers(cx, parts).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
@@ -136,7 +134,7 @@ pub(super) async fn run(
             let seconds = started.elapsed().as_secs_f64();
             cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds });
         }
-        // The next part begins two round trips from now.
+        // Two round trips pass before the next chunk starts its work, and they count towards the pause.
         sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
         wait_for_room(&mut cx.nodes, &mut looked).await;
         if !done {
@@ -147,7 +145,7 @@ pub(super) async fn run(
     Ok(count)
 }
 
-/// Marks the beginning, and the last key of today: rows that clients add after it are not the migration's.
+/// Writes the first progress mark with the table's current last key; later rows are not backfilled. `None` if the table is empty.
 async fn first_mark(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -160,7 +158,7 @@ async fn first_mark(
     marks.read(&mut open.session).await
 }
 
-/// What all parts of a statement share.
+/// What all chunks of one statement share.
 struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
@@ -171,7 +169,7 @@ struct Divided<'a> {
 }
 
 impl Divided<'_> {
-    /// One part and its mark, in one transaction. The count with it, and how long the server worked on its rows.
+    /// Runs one chunk and advances its progress mark in one transaction. Returns the new total, and the time of the row work.
     async fn part(
         &self,
         cx: &mut Context<'_>,
@@ -181,7 +179,7 @@ impl Divided<'_> {
         before: Count,
     ) -> Result<(Count, Duration), ClusterError> {
         let Self { statement, parts, marks, .. } = self;
-        // LAST_INSERT_ID() is that of the statement's first row.
+        // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && is_saved(cx);
         let start =
             if keeps_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
@@ -212,7 +210,7 @@ impl Divided<'_> {
     }
 }
 
-/// The literals of the keys that a query selects.
+/// Selects primary keys as SQL literals. `rest` is the part of the query after the table name.
 pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> Result<Vec<Vec<String>>, ClusterError> {
     let rows = session.query(&format!("SELECT {} FROM {} {rest}", parts.literals(), parts.table.quoted())).await?;
     rows.iter().map(|row| (0..parts.key.len()).map(|column| row.get(column)).collect()).collect()
@@ -223,7 +221,7 @@ pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Op
     Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
 }
 
-/// The last key of the next part.
+/// The primary key at which the next chunk of `size` rows ends, at most `last`.
 pub(super) async fn part_end(
     session: &mut Session,
     parts: &Chunks,

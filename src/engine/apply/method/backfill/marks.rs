@@ -1,4 +1,4 @@
-//! The marks that commit with row changes, and say how far these are.
+//! Progress marks: rows of `change_mark` that commit together with a row change and record how far it has come.
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
@@ -8,26 +8,26 @@ use crate::sql::hex_text;
 const COLUMNS: &str = "run varchar(40) NOT NULL, unit int unsigned NOT NULL, done tinyint NOT NULL, upto text, last text, \
                        began decimal(20, 6) NOT NULL, changed bigint unsigned NOT NULL, PRIMARY KEY (run, unit)";
 
-/// The mark of a transaction, as it is in the cluster.
+/// The committed progress of one row change, as read from the `change_mark` table.
 pub(super) struct Mark {
     pub(super) done: bool,
-    /// The last key that is done. Where there are no parts: the statement that comes next.
+    /// The last primary key that is done. For a transaction without chunks: the index of the next statement.
     pub(super) upto: Option<Vec<String>>,
-    /// The last key that was there at the beginning; empty where there are no parts.
+    /// The table's highest primary key when the backfill began. Empty for a transaction without chunks.
     pub(super) last: Vec<String>,
-    /// The time of the beginning.
+    /// When the row change began, as a Unix timestamp.
     pub(super) began: String,
     pub(super) changed: u64,
 }
 
 impl Mark {
-    /// The statement with which a transaction of several goes on.
+    /// The index of the statement at which a partly committed group of statements resumes.
     pub(super) fn next_statement(&self) -> Option<usize> {
         self.upto.as_ref()?.first()?.parse().ok()
     }
 }
 
-/// Where the mark of one transaction is.
+/// Reads and writes the progress mark of one row change.
 pub(super) struct Marks {
     table: String,
     run: String,
@@ -39,12 +39,12 @@ fn json(key: Option<&[String]>) -> String {
 }
 
 impl Marks {
-    /// `unit` is the first statement of the transaction. Makes the table where it is missing.
+    /// Creates the table of marks if it is missing. `unit` is the index of the transaction's first statement.
     pub(super) async fn of(cx: &mut Context<'_>, unit: usize) -> Result<Self, ClusterError> {
         Ok(Self { table: cx.own_table("change_mark", COLUMNS).await?, run: hex_text(cx.run.id()), unit })
     }
 
-    /// The mark, as of the last write in the cluster.
+    /// Reads the progress mark, after waiting for all writes that the cluster has committed.
     pub(super) async fn read(&self, session: &mut Session) -> Result<Option<Mark>, ClusterError> {
         let Self { table, run, unit } = self;
         let sql = format!(
@@ -63,7 +63,7 @@ impl Marks {
         }))
     }
 
-    /// Writes the first mark. `last` is the last key of today, where there are parts.
+    /// Inserts the progress mark. For a chunked statement, `last` is the table's current highest key.
     pub(super) async fn begin(&self, session: &mut Session, last: Option<&[String]>) -> Result<(), ClusterError> {
         let (Self { table, run, unit }, last) = (self, json(last));
         let sql = format!(
@@ -75,7 +75,7 @@ impl Marks {
         }
     }
 
-    /// Moves the mark on, in the transaction that has changed so many rows.
+    /// Advances the mark from `from` to `to` inside the transaction that changed `rows` rows. Rolls back if the mark has moved.
     pub(super) async fn advance(
         &self,
         session: &mut Session,
@@ -97,7 +97,7 @@ impl Marks {
     }
 }
 
-/// The mark is not where it was read. The run looks again.
+/// The error for a progress mark that changed since it was read. It makes the run look again.
 fn moved(session: &Session) -> ClusterError {
     let why = "the server has ended the transaction, or another process runs the same statement".to_owned();
     ClusterError::Interrupted { node: session.node().to_owned(), why }

@@ -1,8 +1,8 @@
-//! Row changes of a migration, in its session on one node in service, exactly once.
+//! Runs the row changes of a migration exactly once, in the migration's session on one node in service.
 //!
-//! Each transaction writes a mark beside the journal. A run that was killed, or whose COMMIT was not answered, finds the mark
-//! or does not, and knows. A statement is sent as it is written, unless it is too large for the policy or loses against clients:
-//! then it runs in chunks along the primary key, and its mark says how far it is.
+//! Each transaction also writes a progress mark in the journal's database. After a kill or an unanswered COMMIT, the mark shows
+//! whether it committed. A statement is sent as written, unless it is too large for the policy or keeps conflicting with clients:
+//! then it runs in chunks along the primary key.
 
 pub(crate) mod chunk_size;
 mod chunks;
@@ -33,14 +33,14 @@ use crate::run::{Answer, Fault};
 use crate::server_error;
 use crate::sql::without_secrets;
 
-/// How often a transaction is tried that loses against clients.
+/// How often a transaction is retried after lock conflicts with clients.
 const TRIES: u32 = 20;
-/// How often, where it could run in chunks instead.
+/// How often a statement is tried as one transaction before it falls back to chunks.
 const TRIES_WHOLE: u32 = 2;
-/// So many rows are one transaction where the plan does not say it.
+/// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
 
-/// A client's transaction has won, by certification or under `innodb_snapshot_isolation`, or a lock was not had in time.
+/// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.
 fn lost(error: &ClusterError) -> bool {
     matches!(
         error.code(),
@@ -48,7 +48,7 @@ fn lost(error: &ClusterError) -> bool {
     )
 }
 
-/// The transaction has written more rows than `wsrep_max_ws_rows` allows. Triggers count, so only the server knows how many fit.
+/// Whether the transaction exceeded `wsrep_max_ws_rows`. Rows written by triggers count, so only the server knows what fits.
 fn is_too_large(error: &ClusterError) -> bool {
     error.server_message().is_some_and(|message| message.contains("wsrep_max_ws_rows"))
 }
@@ -88,12 +88,12 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
             Answer::Failed(Fault { left_nothing: !has_begun(cx, &statements).await, ..error.into() })
         }
-        // Whether the last transaction is there is not known; the mark shows it.
+        // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
     }
 }
 
-/// Whether rows of the pass may have changed for good.
+/// Whether the pass may have committed row changes. True also if the progress mark cannot be read.
 async fn has_begun(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> bool {
     let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return true };
     let Ok(observer) = cx.nodes.writer_observer().await else { return true };
@@ -101,7 +101,7 @@ async fn has_begun(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> bo
     marks.read(observer).await.map_or(true, |mark| mark.is_some_and(|mark| !is_divided(&mark) || mark.upto.is_some()))
 }
 
-/// Runs the statements of one transaction, in the way that fits them now.
+/// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.
 async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
     let Some(first) = statements.first() else { return Ok(Count::default()) };
     if statements.iter().any(|statement| statement.execute.is_empty()) {
@@ -127,7 +127,7 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
             }
             _ => match transaction(cx, &mut open, &marks, statements, mark, attempt == 0).await {
                 Err(error) if lost(&error) && attempt < TRIES => {
-                    // Its variables may hold what the transaction has computed.
+                    // Use a new session: this one's variables may hold values from the rolled-back transaction.
                     open.session.close().await;
                     attempt += 1;
                     sleep(Duration::from_millis(20) * attempt).await;
@@ -160,7 +160,7 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
     Ok(count)
 }
 
-/// Whether a statement that can be divided has to be. The rows are looked at now, as the statements before it have left them.
+/// Whether a chunkable statement must run in chunks, judged by the rows as the earlier statements have left them.
 async fn needs_parts(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -187,7 +187,7 @@ async fn needs_parts(
     Ok(false)
 }
 
-/// All statements in one transaction. `mark` is there where an earlier try has committed the statements before one that failed.
+/// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.
 async fn transaction(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -204,7 +204,7 @@ async fn transaction(
     let Some(first) = statements.first() else { return Ok(Count::default()) };
     open.reach(cx, first).await?;
     let is_alone = statements.len() == 1;
-    // A handler may pass over the error with which the server has ended the transaction. What follows must not commit then.
+    // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
     begin(&mut open.session, first, is_alone, "SET SESSION autocommit = 0").await?;
     if mark.is_none() {
         marks.begin(&mut open.session, None).await?;
@@ -224,7 +224,8 @@ async fn transaction(
         let is_explicit = statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some());
         match done.await {
             Ok(outcome) => count.add(&outcome),
-            // A server would have committed the statements before it. Where these are all that the run has done, it leaves nothing.
+            // Commit the earlier statements, as autocommit would have. Not in the first pass, where the run can still leave
+            // nothing.
             Err(error)
                 if error.code().is_some()
                     && !lost(&error)
@@ -248,7 +249,7 @@ async fn transaction(
     Ok(count)
 }
 
-/// A procedure whose statements commit one by one. No mark can commit with them, so it is never begun twice.
+/// Runs a procedure that commits by itself. No progress mark can commit with its rows, so it is never started twice.
 async fn as_written(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -281,7 +282,7 @@ async fn as_written(
     Ok(count)
 }
 
-/// Fills a shadow column, in parts and in a session of its own. The rows that it changed, those of earlier tries included.
+/// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
 pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     let mut open = MigrationSession::beside(cx, statement).await?;
@@ -300,8 +301,8 @@ fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement
     cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
 }
 
-/// Begins a transaction with `start`. A statement that is alone in it locks no row that it only reads, and no gap between rows, unless
-/// the migration asks for an isolation level. Clients on other nodes would end it for these again and again, and their INSERTs would wait.
+/// Begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
+/// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
 async fn begin(
     session: &mut Session,
     statement: &PlannedStatement,
@@ -313,8 +314,8 @@ async fn begin(
     session.query_all(&format!("{level}{start}")).await.map(drop)
 }
 
-/// A query over the rows of an UPDATE that ON UPDATE stamps. The stamp is the time at which the statement began. So the rows are locked
-/// first: else one that a client changes meanwhile would get an earlier stamp than it has.
+/// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
+/// time, so without the lock it could go backwards on a row that a client changes meanwhile.
 fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
     statement.rows.as_ref()?.parts.as_ref().filter(|parts| parts.stamps)?;
     let (sql, dialect) = (&statement.execute, cx.plan.dialect());
@@ -323,13 +324,13 @@ fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
 
 async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
     match session.execute(sql, None).await {
-        // What is wrong with the condition, the statement itself will say.
+        // Ignore an error in the WHERE condition here: the statement itself will report it.
         Err(error) if error.code().is_some() && !lost(&error) => Ok(()),
         locked => locked.map(drop),
     }
 }
 
-/// A trigger or a function may have switched replication off: then the rows must not stay on this node.
+/// Commits, unless a trigger or function has switched `wsrep_on` off: then it rolls back, as the rows would not replicate.
 async fn commit(session: &mut Session) -> Result<(), ClusterError> {
     if session.query("SELECT @@SESSION.wsrep_on").await?.scalar::<bool>()? == Some(true) {
         return session.query("COMMIT").await.map(drop);

@@ -1,4 +1,5 @@
-//! A backfill, replayed on the rows whose keys the triggers of a watch have recorded. No other row is written.
+//! Replays a backfill on the rows that clients wrote meanwhile, whose keys the triggers of a watch recorded. No other row
+//! changes.
 
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS, Watch};
 use crate::sql::quote_name;
 
-/// How many records one transaction takes.
+/// How many recorded keys one replay transaction handles.
 const BATCH: usize = 100;
 
-/// Replays the backfill of a watch on what is recorded so far. How many writes that were; without a backfill they are only counted.
+/// Replays a watch's backfill on the client writes recorded so far, and returns their number. Without a backfill, only counts.
 pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
     let records = format!("{}.{WRITTEN_KEYS} WHERE watch = '{}'", cx.run.writer.database(), watch.name);
     let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*) FROM {records}");
@@ -32,7 +33,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     let mut open = MigrationSession::beside(cx, statement).await?;
     let (mut done, mut attempt, mut looked) = (0, 0, Instant::now());
     let ended = loop {
-        // A large batch may lose against the clients each time.
+        // Halve the batch on each retry: a large one may conflict with clients every time.
         let size = (BATCH >> attempt.min(6)).max(1);
         match batch(&mut open, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
@@ -50,7 +51,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     ended
 }
 
-/// Takes some records and replays the backfill on their rows, in one transaction. How many it took.
+/// Replays the backfill on up to `size` recorded keys and deletes the records, in one transaction. Returns their number.
 async fn batch(
     open: &mut MigrationSession,
     (replay, statement): (&Replay, &PlannedStatement),

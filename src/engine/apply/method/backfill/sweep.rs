@@ -1,4 +1,4 @@
-//! An UPDATE that changes only the rows that are not as it wants them, over the whole table. It keeps a shadow column in step.
+//! A sweep is a whole-table UPDATE that changes only the rows that are still out of date. It brings a shadow column up to date.
 
 use std::time::Duration;
 
@@ -16,21 +16,21 @@ use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::engine::planner::looks_at_few;
 use crate::plan::{PlannedStatement, Sweep};
 
-/// Rows that are asked about in one piece where hardly one of them changes: the first piece, the fewest and the most.
+/// The first, minimum and maximum number of rows in a chunk of a sweep, where few of them change.
 const ASKED: [u64; 3] = [500, 50, 20_000];
-/// How long such a piece may take: it locks each row for a moment.
+/// The target time for a chunk of a sweep, which briefly locks each row that it reads.
 const ASKED_FOR: Duration = Duration::from_millis(20);
-/// The most rows that such a piece may change. The rows that clients have added meanwhile come one after the other: 7,000 of them in one
+/// The most rows that a chunk of a sweep may change. Rows that clients have added meanwhile are adjacent: 7,000 of them in one
 /// write set stopped all writes for 86 ms (10.11.19).
 const CHANGED: u64 = 250;
 
-/// Runs it over the whole table, again and again, until hardly a row is left to change. How many were changed.
+/// Repeats the UPDATE over the whole table until a round changes hardly any rows. Returns the total of changed rows.
 pub(crate) async fn until_few(
     cx: &mut Context<'_>,
     again: &Sweep,
     statement: &PlannedStatement,
 ) -> Result<u64, ClusterError> {
-    /// So few are written in a moment.
+    /// A round that changes at most this many rows is the last: so few are written in a moment.
     const FEW: u64 = 20;
     const ROUNDS: usize = 10;
     let mut session = MigrationSession::beside(cx, statement).await?.session;
@@ -51,7 +51,7 @@ pub(crate) async fn until_few(
             },
         };
         changed += round;
-        // Where a trigger changes each row again there is no end.
+        // Also stop when rounds no longer shrink: a trigger that changes each row again would keep this going for ever.
         if round <= FEW || round >= before {
             break;
         }
@@ -61,8 +61,7 @@ pub(crate) async fn until_few(
     Ok(changed)
 }
 
-/// Once over the whole table, and over the rows that come after its last key meanwhile. Parts are large where hardly a row of them
-/// changes.
+/// Runs the UPDATE once over the table in chunks, including rows appended meanwhile. Chunks grow while few of their rows change.
 async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
     let (mut upto, mut changed, mut size, mut attempt) = (None::<Vec<String>>, 0, ASKED[0], 0);
     let mut looked = Instant::now();
@@ -106,7 +105,7 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
             wait_for_room(&mut cx.nodes, &mut looked).await;
             between_chunks(cx, Some(session)).await;
         }
-        // Hardly a row comes while one part runs.
+        // This pass needed only one chunk, so hardly any rows were appended meanwhile.
         if count <= 1 {
             break;
         }
@@ -114,7 +113,7 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
     Ok(changed)
 }
 
-/// Runs a statement, again where it loses against clients.
+/// Runs a statement, retrying on lock conflicts with clients. Returns the affected rows.
 async fn tried(session: &mut Session, sql: &str) -> Result<u64, ClusterError> {
     let mut attempt = 0;
     loop {
@@ -128,8 +127,7 @@ async fn tried(session: &mut Session, sql: &str) -> Result<u64, ClusterError> {
     }
 }
 
-/// Runs a statement on a part of so many rows, and says how many of them it changed. `None` where these would be too many for one write set:
-/// then it has changed nothing.
+/// Runs one chunk of `size` rows and returns how many changed. Rolls back and returns `None` if the write set is too large.
 async fn few(session: &mut Session, sql: &str, size: u64) -> Result<Option<u64>, ClusterError> {
     session.query("START TRANSACTION").await?;
     let rows = session.execute(sql, None).await?.affected_rows;

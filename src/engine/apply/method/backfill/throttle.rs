@@ -7,28 +7,28 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::Session;
 use crate::engine::apply::nodes::Nodes;
 
-/// How many write sets may wait on another node before the next part waits too.
+/// The next chunk waits while another node's apply queue is longer than this.
 const QUEUE: u64 = 20;
-/// How full the redo log may be, in percent. When it is full, InnoDB stops all writes of the node until it has written enough pages: for
-/// 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
+/// How full the redo log may be, in percent. When it is full, InnoDB stops all writes of the node until it has written enough
+/// pages: for 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
 const FULL: u64 = 97;
-/// How often that is looked at.
+/// How often the fill level of the redo log is checked.
 const LOOK: Duration = Duration::from_millis(200);
-/// How long a node's queue is waited for at most.
+/// The longest wait for one node's apply queue.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-/// Waits while another node has write sets to apply, and, as often as [`LOOK`] says, while a node has hardly any room in its redo log.
+/// Throttles between chunks: waits for long apply queues on other nodes and, every [`LOOK`], for nearly full redo logs.
 pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
     let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > LOOK);
     let waits = |queue: &[u64]| queue.first().is_some_and(|queue| *queue > QUEUE);
-    // Its age, and the most that it may have.
+    // The counters are the checkpoint age and its maximum.
     let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
     let wait = async |node: usize, observer: &mut Session| {
         if node != writer {
             wait_while(observer, "wsrep_local_recv_queue", waits, LONGEST_WAIT).await;
         }
         if looks_at_log {
-            // Under load a server keeps it nearly full: it is given time, and not waited for to the end.
+            // Under load the redo log stays nearly full, so wait only briefly.
             wait_while(observer, "Innodb_checkpoint%", is_full, LOOK / 2).await;
         }
         Ok(())
@@ -39,11 +39,11 @@ pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
     }
 }
 
-/// Waits while the values of a node's counters are so, up to a limit. What it does not say is no reason to wait.
+/// Waits up to `limit` while `is_so` holds for the node's status counters. A node that does not answer is not waited for.
 async fn wait_while(observer: &mut Session, counters: &str, is_so: impl Fn(&[u64]) -> bool, limit: Duration) {
     let began = Instant::now();
     while began.elapsed() < limit {
-        // With WHERE instead of LIKE the server would count everything that it knows.
+        // Use LIKE: with WHERE the server would compute all its status variables.
         let Ok(status) = observer.query(&format!("SHOW GLOBAL STATUS LIKE '{counters}'")).await else { return };
         let values: Vec<u64> = status.iter().filter_map(|row| row.get(1).ok()).collect();
         if !is_so(&values) {

@@ -1,7 +1,7 @@
-//! Before a backfill runs in chunks, each chunk is tried and rolled back.
+//! A trial run before a chunked backfill: each chunk is executed and rolled back, so nothing reaches another node.
 //!
-//! A server takes a whole statement back when one row does not fit. Parts that have committed cannot be taken back, so such a row is
-//! looked for first. Nothing of this reaches another node.
+//! The server rolls a whole statement back when one row fails. Committed chunks cannot be rolled back, so such a row is looked
+//! for first.
 
 use super::chunk_size::ChunkSize;
 use super::chunks::{last_key, part_end};
@@ -15,11 +15,11 @@ use crate::engine::scratch::database::server_only;
 use crate::plan::PlannedStatement;
 use crate::sql::tokens;
 
-/// Errors that a row has by itself, whatever the parts before it did: NULL, range, length, conversion, a check, a subquery with several
-/// rows, a foreign key to another table. A duplicate is none of them: an earlier part may have made room.
+/// Errors that a row causes regardless of earlier chunks: NULL, range, length, conversion, a check, a subquery with several rows,
+/// a foreign key to another table. A duplicate key is not among them: an earlier chunk may have freed the value.
 const OF_ONE_ROW: [u16; 14] = [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
 
-/// Fails with the error of the first row that does not fit.
+/// Executes and rolls back every chunk. Fails with the error of the first row that the statement cannot change.
 pub(super) async fn run(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
@@ -43,7 +43,7 @@ pub(super) async fn run(
             open.execute(&parts.statement(&statement.execute, upto.as_deref(), &end), looks_back(statement)).await;
         pace.took(began.elapsed().saturating_sub(open.session.round_trip()));
         open.row_count = row_count;
-        // It reports it when a client's write has ended the transaction first.
+        // ROLLBACK itself fails if a client's write has already aborted the transaction.
         server_only(open.session.query("ROLLBACK").await)?;
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
@@ -55,8 +55,8 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Whether a rollback takes back all that the statement does, and its parts fail or succeed each by itself. Numbers of a sequence and of
-/// AUTO_INCREMENT are not given back, and a trigger may draw them. A foreign key into its own table ties rows of several parts.
+/// Whether a trial run is safe: ROLLBACK undoes all of it, and chunks fail independently. Sequence and AUTO_INCREMENT numbers are
+/// not given back, and a trigger may draw them. A self-referencing foreign key ties rows of several chunks together.
 async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<bool, ClusterError> {
     const TRACES: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
                           LOCATE(?, trigger_name) <> 1 UNION SELECT 1 FROM information_schema.referential_constraints WHERE \
