@@ -17,25 +17,25 @@ use crate::usage::{
 };
 use crate::verify::{Definition, ObjectKind, Scope};
 
-/// What is asked for.
+/// The object whose users `schema uses` is to find.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Asked {
     /// The table, view or routine.
     pub table: TableName,
-    /// A column or an index of it.
+    /// A column or an index of that table.
     pub member: Option<String>,
 }
 
 /// Queries that were seen in the cluster and at its balancers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Digests {
-    /// By the place that has seen them.
+    /// Each query, with the name of the source that saw it.
     pub(super) seen: Vec<(String, Seen)>,
     pub(super) places: Vec<Place>,
     pub(super) blind: Vec<Blind>,
 }
 
-/// Says who uses a thing. `read` gets the number of bytes that were read of a file so far.
+/// Finds the objects and recent queries that use a table, column or index. `read` reports the bytes read of each log file.
 ///
 /// # Errors
 /// There is no such thing (exit 2), or the cluster cannot be asked (exit 4).
@@ -103,7 +103,7 @@ pub(super) async fn first(connector: &Connector) -> Result<Session, ClusterError
     for node in connector.nodes() {
         let open = async || -> Result<Session, ClusterError> {
             let mut session = connector.observer(node).await?;
-            // A node that has lost the others, or is still joining, lets people log in, and refuses this as whatever reads tables.
+            // A partitioned or joining node accepts logins, but rejects this like any query that reads tables.
             session.query("DO 0").await?;
             Ok(session)
         };
@@ -115,7 +115,7 @@ pub(super) async fn first(connector: &Connector) -> Result<Session, ClusterError
     Err(why.unwrap_or_else(|| ClusterError::Unsupported("The configuration names no node.".to_owned())))
 }
 
-/// The table with those whose foreign keys refer to it.
+/// A catalog with the definitions of the table and of those whose foreign keys refer to it.
 pub(super) async fn defined(
     session: &mut Session,
     table: &TableName,
@@ -138,14 +138,14 @@ pub(super) async fn defined(
     Ok(catalog)
 }
 
-/// The columns of the tables that are known.
+/// The lower-case column names of each table whose definition is fully known.
 pub(super) fn known(catalog: &Catalog) -> Known {
     let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
     let name = |table: &Table| TableName::new(table.database.clone().unwrap_or_default(), &table.name);
     catalog.tables().filter(|table| !table.incomplete).map(|table| (lower(&name(table)), columns(table))).collect()
 }
 
-/// What the name stands for.
+/// Resolves the asked name to a table, view, sequence, routine, column or index.
 fn meant(asked: &Asked, catalog: &Catalog, programs: &[Program]) -> Result<(&'static str, Thing), Failure> {
     use crate::ddl::model::Lookup;
     let Asked { table, member } = asked;
@@ -228,7 +228,7 @@ fn of_tables(thing: &Thing, catalog: &Catalog) -> Vec<Holder> {
     found
 }
 
-/// The names of which every query that matters has one.
+/// The search strings for filtering queries: every relevant query contains at least one of them.
 pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
     let mut names: Vec<String> = wanted.iter().map(|wanted| wanted.thing.needle().to_owned()).collect();
     names.sort();
@@ -311,8 +311,8 @@ async fn of_node(session: &mut Session, names: &[String]) -> Result<Option<OfNod
     Ok(Some((Place { source: String::new(), queries, since }, cut, seen)))
 }
 
-/// Reads the queries of a file one by one, `-` for standard input. `read` gets the number of bytes that were read so far.
-/// A file in which no query was understood was not looked at.
+/// Passes each query of a log file (`-` for standard input) to `take`. `read` reports the bytes read so far. A file without any
+/// recognised query counts as a source that could not be read.
 ///
 /// # Errors
 /// The file cannot be read (exit 2).
@@ -321,7 +321,7 @@ pub(crate) fn read_queries(
     read: &mut dyn FnMut(&str, u64),
     take: &mut dyn FnMut(&Seen, &str),
 ) -> Result<Result<Place, Blind>, Failure> {
-    /// After so many bytes somebody wants to know how far it is.
+    /// Progress is reported each time this many bytes have been read.
     const STEP: u64 = 256 << 20;
     let source = file.display().to_string();
     let fail = |error: std::io::Error| Failure::usage(format!("`{source}` could not be read: {error}."));
@@ -414,10 +414,7 @@ async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
     }
 }
 
-/// How a name on the command line is split: at its dots, those in backquotes left out.
-///
-/// # Errors
-/// It is no name of a table, a column or an index.
+/// Parses a command-line name such as `db.table.column`. Dots inside quotes do not split it.
 pub fn asked(name: &str, database: Option<&str>, dialect: Dialect) -> Result<Asked, Failure> {
     let parts: Vec<String> = if name.contains(['`', '"']) {
         let tokens = crate::sql::tokens(name, dialect.with_sql_mode("ANSI_QUOTES"));

@@ -1,4 +1,4 @@
-//! What a saved plan rests on.
+//! The facts that a saved plan depends on. If one of them changes, the plan is stale.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,7 @@ const RESTS_ON: &[&str] = &[
     "system_versioning_alter_history",
 ];
 
-/// Everything by whose change a plan goes stale, by name. Sizes are not among them: a table grows, and only where that
-/// changes a method it matters.
+/// The named facts whose change makes a plan stale. Table sizes are left out: growth matters only if it changes a method.
 pub(super) fn rests_on(
     plan: &Plan,
     server: &NodeFacts,

@@ -12,25 +12,22 @@ use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes, unseen_nodes};
 use crate::plan::writer::roll_order;
 use crate::plan::{Rates, Rolling, WriteLoad, check};
 
-/// How long rates are watched. Short, because every plan waits for it; long enough to see a cluster that stands still.
+/// How long write and flow control rates are sampled: short because every plan waits for it, but enough to see a stall.
 const SAMPLE: Duration = Duration::from_millis(40);
-/// How long they are watched before a plan is refused for flow control, of which one pause of some milliseconds fills the
-/// short sample.
+/// The longer sample taken before a plan is refused for flow control. One pause of a few milliseconds fills the short one.
 const LONGER: Duration = Duration::from_millis(500);
 
-/// The nodes as they are, and how fast they were.
+/// The observed state of all nodes, and the speeds used for estimates.
 pub(super) struct ClusterState {
     pub(super) nodes: Vec<NodeObservation>,
-    /// The nodes' names.
     pub(super) order: Vec<String>,
-    /// The node that is asked what any node can say.
+    /// The node with the fewest writes. It gets the planning queries that any node could answer.
     pub(super) spare: String,
     pub(super) rates: Rates,
 }
 
 impl ClusterState {
-    /// # Errors
-    /// No node answers (exit 4).
+    /// Observes all nodes, and reads the cluster's speeds unless they are `carried`. Fails with exit 4 if no node answers.
     pub(super) async fn observe(
         connector: &Connector,
         settings: &Settings,
@@ -39,7 +36,7 @@ impl ClusterState {
     ) -> Result<Self, Failure> {
         connector.waits_for("looking at the nodes");
         let (nodes, rates, ()) = match carried {
-            // As long as the questions take is long enough to see a pause.
+            // No extra sampling time: the queries take long enough to reveal flow control.
             Some(Carried { rates }) => (observe(connector, Duration::ZERO, patience).await, rates, ()),
             None => tokio::join!(
                 observe(connector, SAMPLE, patience),
@@ -48,21 +45,20 @@ impl ClusterState {
             ),
         };
         reference(&nodes)?;
-        // Heavy writes make a turn longer. A quiet moment promises nothing, so it does not make it shorter.
+        // Heavy writes lengthen a node's catch-up. A quiet sample promises nothing, so it never shortens the estimate.
         let rates = Rates { catch_up: rates.catch_up.min(1.0 / WriteLoad::of(&nodes).share()), ..rates };
         Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
     }
 }
 
-/// Looks at all nodes, with rates over `sample` at least. Rates that speak against a change are taken again over a longer time,
-/// and as often as `patience` allows.
+/// Observes all nodes, sampling rates for at least `sample`. A strained cluster is sampled again, for up to `patience`.
 pub(crate) async fn observe(connector: &Connector, sample: Duration, patience: Duration) -> Vec<NodeObservation> {
     let mut nodes = facts::observe_all(connector, sample).await;
     calm(connector, &mut nodes, patience).await;
     nodes
 }
 
-/// Watches nodes that are strained for longer, and as often as `patience` allows.
+/// Samples the nodes again, for longer, until they are no longer strained or `patience` has passed.
 async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Duration) {
     let begun = Instant::now();
     while check::is_strained(nodes) {
@@ -78,7 +74,7 @@ pub(super) fn rolling(nodes: &[NodeObservation]) -> Rolling {
     Rolling::Nodes(seen_nodes(nodes).count())
 }
 
-/// A node that answers, whose settings stand for all: a check says where they differ.
+/// The first reachable node. Its settings stand for all nodes; a preflight check reports differences.
 pub(super) fn reference(nodes: &[NodeObservation]) -> Result<&NodeFacts, Failure> {
     seen_nodes(nodes).next().map(|(_, facts)| facts).ok_or_else(|| nobody_answers(nodes))
 }

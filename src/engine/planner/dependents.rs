@@ -1,4 +1,4 @@
-//! Views, triggers, routines and events that name what a plan takes away.
+//! Finds the views, triggers, routines and events that refer to something that the plan drops or renames.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::ddl::Reason;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Analysis, Dependent, TRIGGER_FAILS, dependents, obstacle, warnings};
 
-/// Adds to the statements what fails after them, and to the findings what could not be read.
+/// Attaches to each statement the stored programs that it would break, and warns of programs that could not be read.
 pub(super) fn annotate(
     seen: &mut KnownTables,
     analyses: &mut [Analysis],

@@ -26,7 +26,7 @@ const VERSION_TABLES: &[&str] = &[
     "goose_db_version", "gorp_migrations", "knex_migrations", "play_evolutions", "schema_migrations", "schemaversion",
 ];
 
-/// What is to be planned of a request.
+/// The texts of a request that are still to run, and the file records to write for them.
 pub(super) struct Selected {
     pub(super) texts: Vec<Text>,
     pub(super) files: PlannedFiles,
@@ -43,7 +43,7 @@ pub(super) struct Selector<'a> {
 }
 
 impl Selector<'_> {
-    /// Statements that are no files, for one database, cost no query.
+    /// Selects the texts to run. Needs no query for plain statements in one database.
     ///
     /// # Errors
     /// No database matches (exit 2), a file needs a person's word (exit 3), or the journal cannot be read (exit 4).
@@ -66,13 +66,13 @@ impl Selector<'_> {
         let to_run = |text: &Text| {
             let mut databases =
                 if text.id.is_some() { runs.get(text.name.as_str())?.clone() } else { databases.clone() };
-            // A file that is named twice is there twice.
+            // A file that is named twice would list its databases twice.
             databases.dedup();
             Some(Text { databases: if has_own_sessions { databases } else { Vec::new() }, ..text.clone() })
         };
         let mut texts: Vec<Text> = texts.iter().filter_map(to_run).collect();
         if *once != Once::No {
-            // A file of comments is only recorded.
+            // A file with only comments is recorded as applied, but not planned.
             texts.retain(|text| self.has(text, |_| true));
         }
         if has_own_sessions {
@@ -96,7 +96,7 @@ impl Selector<'_> {
             self.request.is_for(name) && !is_ours && !SYSTEM_DATABASES.contains(&name.as_str())
         });
         names.sort();
-        // A misspelt pattern beside a good one would leave tenants behind.
+        // Every pattern must match: a misspelt one beside a good one would silently leave tenants out.
         match self.request.tenants.iter().find(|glob| !names.iter().any(|name| glob.is_match(name))) {
             Some(glob) => Err(Failure::usage(format!("No database matches `{}`. Nothing was changed.", glob.glob()))),
             None => Ok(names),
@@ -112,7 +112,7 @@ impl Selector<'_> {
         let read = journal.ledgers(databases, &checksums).await;
         journal.close().await;
         match read {
-            // Only a warning is missed.
+            // Without `--once`, the records serve only for a warning, so go on without them.
             Err(error) if self.request.once == Once::No => {
                 tracing::info!("It is unknown whether the files have run before. {error}");
                 Ok(Ledgers::default())
@@ -148,10 +148,8 @@ impl Selector<'_> {
         Ok(all)
     }
 
-    /// Those of the databases that have a table.
-    ///
-    /// # Errors
-    /// Where it is a framework's: two records of one history would contradict each other.
+    /// Those of the databases that contain a table. Fails if one has a migration framework's version table, because two records
+    /// of one history would contradict each other.
     async fn with_tables(&self, databases: &[String]) -> Result<BTreeSet<String>, Failure> {
         let sql = format!(
             "SELECT table_schema, MAX(IF(LOWER(table_name) IN ({}), table_name, NULL)) FROM information_schema.tables WHERE table_schema \
@@ -219,7 +217,7 @@ impl Selector<'_> {
         Ok((all, findings))
     }
 
-    /// Whether a text has such a statement. One that cannot be read may have.
+    /// Whether a text has a statement of a `wanted` kind. True also if the text cannot be read.
     fn has(&self, text: &Text, wanted: impl Fn(Kind) -> bool) -> bool {
         let mut found = false;
         let read = text.each(self.request.way, self.dialect, |statement| {

@@ -11,7 +11,7 @@ use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_among, rejected_on};
 use crate::usage::shown;
 
-/// By statement: why no triggers can be made for it. Each is judged on the schema that those before it leave.
+/// By statement: why no guard triggers can be created for it. Each is judged on the schema that the earlier statements leave.
 pub(super) async fn unguardable(
     connector: &Connector,
     node: &Node,
@@ -41,7 +41,7 @@ pub(super) async fn unguardable(
     found
 }
 
-/// Why triggers do not see all that becomes of these tables: their own foreign keys change them, on each node.
+/// Why guard triggers would miss changes to these tables: a cascading foreign key changes their rows, on each node by itself.
 async fn changed_by_others(
     connector: &Connector,
     node: &Node,
@@ -57,7 +57,7 @@ async fn changed_by_others(
         };
         let cascading = match schema.table(name) {
             Some(table) => Ok(table.foreign_keys.iter().find(|key| key.cascades()).map(|key| key.name.clone())),
-            // No statement names it, so it stays as it is today.
+            // No statement changes this table, so the server's current definition applies.
             None => connector.observe(node, ask).await,
         };
         match cascading {
@@ -113,7 +113,8 @@ pub(super) async fn annotate(
     }
 }
 
-/// A guard cascades by DELETE and UPDATE. These need privileges, and run the child's triggers, which a foreign key does not.
+/// Forbids a guard to emulate cascades if the account lacks DELETE or UPDATE, or if the child table has triggers. A real foreign
+/// key would not fire them.
 fn restrict_cascades(nodes: &[NodeObservation], seen: &KnownTables, analyses: &mut [Analysis]) {
     for analysis in analyses {
         let Some(child) = analysis.effect.tables.first() else { continue };

@@ -1,4 +1,4 @@
-//! What a migration drops is kept where the policy says so and the server takes the statements that keep it.
+//! Rewrites drops so that the column or table is kept for `restore`, if the policy asks for it and the server accepts the SQL.
 
 use super::tables::KnownTables;
 use crate::cluster::{Connector, Node};
@@ -8,11 +8,11 @@ use crate::engine::scratch::rehearsal::run_on_copies;
 use crate::migration::Unreadable;
 use crate::plan::{Analysis, Analyzer, Keeping, keep};
 
-/// Without an end, a statement that needs another one that was given up would be tried for ever.
+/// Limits the rehearsal rounds: giving up one rewrite can break another, which could go on for ever.
 const ROUNDS: usize = 4;
 
-/// Finds the statements that run in the place of those that drop. The server is asked on empty copies of the tables: what it
-/// refuses to drop is not kept either, and what it refuses to keep, or does at a higher price, is dropped as it was written.
+/// Finds the statements that keep an object instead of dropping it, and rehearses them on empty copies. The original DROP stays
+/// if the server refuses it, refuses the replacement, or needs a more expensive algorithm for that.
 pub(super) async fn kept(
     connector: &Connector,
     node: &Node,
@@ -30,7 +30,7 @@ pub(super) async fn kept(
         return Ok(keeping);
     }
     let names = &seen.catalog.settings;
-    // Where nothing can be played the rules alone decide, and the plan says so.
+    // If no rehearsal is possible, the offline rules decide alone, and the plan says so.
     let Ok(shown) = run_on_copies(connector, node, &written, &seen.sizes, names).await else { return Ok(keeping) };
     let refused = |analysis: &&Analysis| shown.get(&analysis.index).is_some_and(|seen| seen.refused.is_some());
     for analysis in written.iter().filter(refused) {
@@ -43,7 +43,8 @@ pub(super) async fn kept(
         for analysis in &analyses {
             let number = analysis.part_of.written;
             if !keeping.instead.contains_key(&number) {
-                // A kept column still takes room in each row, and its table differs from one that never had it.
+                // A kept column can make a later statement fail: it still takes room in each row, and its table differs from one
+                // without it.
                 let is_refused = |analysis: &Analysis, by_server: bool| by_server || !analysis.problems.is_empty();
                 let now = is_refused(analysis, shown.get(&analysis.index).is_some_and(|seen| seen.refused.is_some()));
                 let mut as_written = written.iter().filter(|one| one.part_of.written == number);

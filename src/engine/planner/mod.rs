@@ -56,9 +56,8 @@ pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 /// What is to be planned.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The statements.
     pub texts: Vec<Text>,
-    /// Which way of them is to run.
+    /// Whether the up or the down migration is to run.
     pub way: Direction,
     /// The default database for unqualified names.
     pub database: Option<String>,
@@ -66,42 +65,40 @@ pub struct Request {
     pub tenants: Vec<GlobMatcher>,
     /// Whether files that have run are left out.
     pub once: Once,
-    /// `--method`.
     pub wanted: Override,
     /// The codes that the user accepted.
     pub accepted: Vec<String>,
-    /// How long the questions to the rows of one statement may take.
+    /// The timeout for the row checks of one statement.
     pub check_timeout: Duration,
-    /// Whether the plan is about to run, by the account that asks.
+    /// Whether the plan will be run at once, by the planning account.
     pub to_run: bool,
-    /// What the command knows from the statement before, where it plans a tool's statements one by one.
+    /// Facts reused from the previous statement, when `schema migrate` plans statements one by one.
     pub carried: Option<Carried>,
 }
 
 /// Whether files that have run in a database are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Once {
-    /// They run again, with a warning.
+    /// Files that have run before run again, with a warning.
     No,
-    /// `--once`.
+    /// `--once`: named files that have run before are skipped.
     Named,
     /// The texts are the files of a folder, in their order.
     Folder {
-        /// The place of the last one that the databases have already.
+        /// The index of the last file that the databases already have (`--baseline`).
         baseline: Option<usize>,
     },
 }
 
-/// What need not be found out again for each statement of a tool. The tool's own session has parsed the statement, and the scratch
-/// databases of killed processes were dropped before the first one.
+/// Facts reused between the plans of a tool's statements. Such a plan also skips the syntax check, which the tool's session has
+/// done, and the cleanup of scratch databases, which the first plan has done.
 #[derive(Clone, Copy, Debug)]
 pub struct Carried {
-    /// How fast the servers are.
     pub rates: Rates,
 }
 
 impl Request {
-    /// The way up of these texts, about to run, with the defaults of `schema apply`.
+    /// A request to run these texts as an up migration, with the defaults of `schema apply`.
     pub(crate) fn new(texts: Vec<Text>, database: Option<String>) -> Self {
         let (way, wanted) = (Direction::Up, Override::Auto);
         Self {
@@ -118,7 +115,7 @@ impl Request {
         }
     }
 
-    /// Whether it is for that database. One that names none is for any that its statements name.
+    /// Whether the request applies to this database. A request that names no database applies to all.
     pub(crate) fn is_for(&self, database: &str) -> bool {
         match self.tenants.as_slice() {
             [] => self.database.as_ref().is_none_or(|name| name == database),
@@ -130,15 +127,14 @@ impl Request {
 /// A plan and what was seen while it was made.
 #[derive(Clone, Debug)]
 pub struct Planned {
-    /// The plan.
     pub plan: Plan,
-    /// What the checks of the plan's stage say.
+    /// The results of the preflight and the other checks made while planning.
     pub findings: Vec<Finding>,
-    /// What each statement would destroy if it were planned alone, by its number. The plan leaves out what it has made itself.
+    /// By statement number: the data loss if it were planned alone. The plan itself ignores losses in objects that it created.
     pub losses_alone: BTreeMap<usize, Vec<Loss>>,
 }
 
-/// What the user wishes of a plan.
+/// The user's options that affect planning.
 struct Choices<'a> {
     wanted: Override,
     accepted: &'a [String],
@@ -208,7 +204,7 @@ pub(crate) async fn recheck(
         Choices { wanted: saved.wanted, accepted: &accepted, check_timeout, stage: Stage::BeforeRun, carried: None };
     let planning = Planning::observe(connector, settings, choices).await?;
 
-    // Its calls are expanded, and its statements rewritten.
+    // The saved plan's calls are already expanded and its statements rewritten, so those stages are skipped.
     let mut tables =
         planning.read_tables(Named { unqualified: None, ..named_in_plan(saved, &planning.profile) }, None).await?;
     let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
@@ -217,7 +213,7 @@ pub(crate) async fn recheck(
     decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
 }
 
-/// The stages that a new plan and a saved one end with.
+/// The final stages for new and saved plans: row checks, dependents, choice of methods, seal and preflight.
 async fn decide(
     planning: &Planning<'_>,
     mut tables: KnownTables,
@@ -258,10 +254,8 @@ fn is_blank(text: &Text) -> bool {
     text.bytes.trim_ascii().is_empty()
 }
 
-/// Sees that texts without a statement to run are meant so: they hold comments, or what their framework passes over.
-///
-/// # Errors
-/// Any other plan of nothing is a mistake of whoever asked for it: a wrong file, a pipe that broke, the other way (exit 2).
+/// Accepts texts without a statement to run if they hold only comments, or what their framework skips. Any other empty plan is a
+/// usage error (exit 2): a wrong file, a broken pipe, the wrong direction.
 pub(crate) fn may_be_empty(texts: &[Text], way: Direction, files: &[FileSummary]) -> Result<(), Failure> {
     let names: Vec<&str> = texts.iter().map(|text| text.name.as_str()).collect();
     let names = names.join(", ");
@@ -275,7 +269,7 @@ pub(crate) fn may_be_empty(texts: &[Text], way: Direction, files: &[FileSummary]
     })
 }
 
-/// A text that cannot be planned ends the command before anything was touched.
+/// The usage error for SQL that cannot be read.
 pub(crate) fn unreadable(error: Unreadable) -> Failure {
     Failure::usage(format!("{error} Nothing was changed."))
 }

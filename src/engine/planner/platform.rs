@@ -1,4 +1,4 @@
-//! What the platform that runs the nodes would do to a roll.
+//! Checks whether the platform that runs the nodes, such as Kubernetes, would disrupt a roll.
 
 use crate::balancer::{Fleet, Hazard};
 use crate::cluster::{Connector, Session};
@@ -6,7 +6,7 @@ use crate::plan::check::{Finding, Verdict};
 
 const CHECK: &str = "platform";
 
-/// A balancer or a node that cannot be asked has a check of its own.
+/// The platform's hazards for a roll. Unreachable balancers and nodes are skipped, because other checks report them.
 pub(super) async fn findings(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
     let hazards = fleet.hazards().await.unwrap_or_default();
     let refusal = |Hazard { saw, advice }| Finding::new(CHECK, Verdict::Failed, saw, advice);

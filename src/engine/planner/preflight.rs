@@ -13,10 +13,10 @@ use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen_nodes};
 use crate::plan::{Plan, Situation, build, check};
 
-/// How long writes are counted for the catch-up after a long turn. The sample of every plan is too short for that.
+/// How long the write rate is sampled to estimate the catch-up after a long RSU statement. The usual sample is too short.
 const WRITES: Duration = Duration::from_secs(2);
 
-/// What the checks of a stage say.
+/// Gathers the remaining facts, and runs the preflight checks of a stage.
 pub(super) async fn checked(
     stage: Stage,
     connector: &Connector,
@@ -39,7 +39,7 @@ pub(super) async fn checked(
     Ok(check::run(stage, &input))
 }
 
-/// What a plan that copies tables needs to know besides.
+/// The extra facts for the preflight of pt-osc: the tool's version, and leftovers of earlier copies.
 async fn copying(
     connector: &Connector,
     nodes: &[NodeObservation],
@@ -64,7 +64,7 @@ async fn copying(
 pub fn failure(findings: &[Finding]) -> Option<Failure> {
     let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= Verdict::Failed).collect();
     let (first, rest) = bad.split_first()?;
-    // What could not be seen comes first: what else was found may follow from it.
+    // An unobservable check decides the exit code, because the other findings may follow from it.
     let saw = &first.saw;
     let mut failure = match check::worst(findings) {
         Verdict::Unseen => Failure::unobservable(format!("Not enough is known to go on: {saw} Nothing was changed.")),
@@ -79,7 +79,7 @@ pub fn failure(findings: &[Finding]) -> Option<Failure> {
     Some(failure.next("schema status"))
 }
 
-/// What would hold up a schema change now, whichever it is: the checks that look at the cluster and at no statement.
+/// The findings that would hold up any schema change now: the checks of the cluster that need no statement.
 pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding> {
     let names: Vec<String> = nodes.iter().map(|node| node.node.clone()).collect();
     let version = seen_nodes(nodes).next().map_or_else(String::new, |(_, facts)| facts.version_text.clone());
@@ -88,7 +88,7 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
     let mut findings = check::run(Stage::Plan, &input);
-    // Whichever change it is may have to roll.
+    // Any change may need a roll, so also warn if taking a node out would endanger the quorum.
     for name in &names {
         let leaves = CheckInput { leaving: Some(name), ..input };
         let of_a_roll =

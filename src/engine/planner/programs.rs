@@ -5,7 +5,7 @@ use crate::ddl::ServerProfile;
 use crate::plan::Named;
 use crate::plan::facts::Unseen;
 
-/// Reads their texts on the first node that shows them; `None` where nothing is taken away.
+/// Reads all stored programs from the first node that answers. `None` if the migration removes nothing that they could use.
 pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerProfile) -> Option<Programs> {
     if !named.takes {
         return None;

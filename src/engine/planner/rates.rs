@@ -10,13 +10,13 @@ use crate::ddl::Algorithm;
 use crate::plan::{Costs, Method, Rates, Sample};
 use crate::run::{RunKind, RunState};
 
-/// Runs that are looked at. Hardware and data change; old runs say little about today.
+/// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
 const RUNS: u32 = 40;
 
 /// The rates of the last calibration, else the defaults, corrected by the runs since. A journal that is not there, or
 /// cannot be read, holds no run.
 pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
-    // Past runs do not change while a statement in TOI holds up whoever wants to know the latest.
+    // Read without `wsrep_sync_wait`: a running TOI statement would block that, and past runs do not change.
     let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
     let runs = match journal.exists().await {
         Ok(true) => journal.history(RUNS).await.unwrap_or_default(),
@@ -31,7 +31,7 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     rates.corrected(&samples)
 }
 
-/// What a run measured, beside what its plan had predicted with the same costs.
+/// Pairs a run's measured statement times with its predictions. Empty if it was planned with other costs than today's.
 fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
     let then = serde_json::from_value::<Rates>(run.plan["rates"].clone());
     let Some(then) = then.ok().filter(|then| alike(&then.costs, &now.costs)) else { return Vec::new() };
@@ -40,16 +40,16 @@ fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
         let index = one["statement"].as_u64()?;
         let statements = run.plan["statements"].as_array()?;
         let statement = statements.iter().find(|statement| statement["index"].as_u64() == Some(index))?;
-        // The pace of a copy beside the clients says nothing about the server's own.
+        // A copy is paced to spare the clients, so its time says nothing about the server's speed.
         if serde_json::from_value::<Method>(statement["method"].clone()).is_ok_and(Method::swaps) {
             return None;
         }
         let algorithm = Algorithm::deserialize(&statement["algorithm"]).ok().filter(|it| *it != Algorithm::Instant)?;
         let factor = then.factor(algorithm.into());
-        // What it costs without any row says nothing about the pace.
+        // Subtract the fixed cost, which says nothing about the speed per row.
         let fixed = statement["estimate"]["fixed_seconds"].as_f64()?;
         let predicted = (statement["estimate"]["node_seconds"].as_f64()? - fixed) / factor;
-        // A run that went back has timed the inverse statements too.
+        // Only completed runs are typical: one that rolled back has timed the inverse statements too.
         let typical = statement["estimate"]["typical"] == true && run.state == RunState::Done;
         Some(Sample { algorithm, predicted, seconds: one["seconds"].as_f64()? - fixed, typical })
     };

@@ -1,4 +1,4 @@
-//! Queries that were seen lately and use what a plan takes away, or what it adds and nobody may use yet.
+//! Finds recent queries that use what the plan removes, or what it adds and nobody may use during the roll.
 
 use super::tables::KnownTables;
 use crate::cluster::Connector;
@@ -13,7 +13,7 @@ use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 const UNUSED: &[&str] =
     &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
 
-/// So many queries are named with a statement.
+/// The most queries that are listed for one statement.
 const MOST: usize = 3;
 
 /// Adds to the statements, and to the conditions of their rolls, the queries that were seen.

@@ -1,4 +1,4 @@
-//! What the server did with the statements on empty copies of their tables becomes a part of the analyses.
+//! Rehearses the statements on empty copies of their tables, and merges the server's behaviour into the analyses.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,21 @@ use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, LeftTable};
 use crate::verify::{Definition, Object, ObjectKind};
 
-/// Definitions that the rules do not foresee may follow from one another.
+/// The most rehearsal rounds. Correcting one mispredicted definition can reveal another.
 const ROUNDS: usize = 4;
 
 /// The statements after they were tried on empty copies.
 pub struct Rehearsed {
-    /// With what the server did.
+    /// The analyses, updated with what the server did.
     pub analyses: Vec<Analysis>,
     /// The statements that the server refuses, by index.
     pub refused: BTreeMap<usize, Reason>,
-    /// Why nothing could be tried.
+    /// A warning that says why there was no rehearsal.
     pub finding: Option<Finding>,
 }
 
-/// Plays the statements. Where the server leaves another definition than the rules foresee, the statements are read again, by
-/// `read`, on the one that it leaves.
-///
-/// # Errors
-/// Those of `read`. Where nothing can be played the rules alone decide, and a finding says so.
+/// Rehearses the statements. If the server leaves another definition than the offline rules predict, `read` analyzes them again
+/// on that definition. If no rehearsal is possible, the rules decide alone and a finding says so.
 pub async fn rehearse(
     connector: &Connector,
     node: &Node,
@@ -69,7 +66,8 @@ pub async fn rehearse(
         }
         analyses = read(&mut corrected.clone())?;
     }
-    // A dropped FULLTEXT key leaves a hidden column, which an empty copy lacks: the rules know what follows from it.
+    // Ignore the rehearsed algorithm if a dropped FULLTEXT key has left a hidden column: the empty copy lacks it, the rules do
+    // not.
     let hidden = |analysis: &Analysis| {
         analysis.effect.tables.iter().any(|name| sizes.get(name).is_some_and(|facts| facts.doc_id == Some(true)))
     };
@@ -82,7 +80,7 @@ pub async fn rehearse(
         if let Some(table) = others.get(&analysis.source.sql) {
             analysis.leaves_other(table);
         }
-        // Partitions by time begin when they are made.
+        // Skip tables partitioned by time: their STARTS clause depends on when they are created.
         let lasting = seen.leaves.into_iter().filter(|(_, create)| !create.contains(" STARTS TIMESTAMP"));
         let left = lasting.filter_map(|(table, create)| {
             let object = Object::new(ObjectKind::Table, &table.database, &table.table);
@@ -103,7 +101,7 @@ fn other(analysis: &Analysis, shown: &RehearsalResults, catalog: &Catalog) -> Op
     (!left.same_outline(foreseen)).then(|| (analysis.source.sql.clone(), left))
 }
 
-/// Without the empty copies the rules alone say what the server will do.
+/// The warning that the rehearsal failed, so that only the offline rules predict what the server will do.
 fn not_rehearsed(error: &ClusterError) -> Finding {
     if error.is_denied() {
         return finding(

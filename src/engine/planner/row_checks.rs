@@ -1,4 +1,4 @@
-//! Runs the row checks, on a node that can spare it and within a time limit.
+//! Runs the row checks on the least busy node, within a time limit.
 
 use std::time::Instant;
 
@@ -11,14 +11,13 @@ use crate::ddl::Reason;
 use crate::engine::scratch::session;
 use crate::plan::{Analysis, COPY_TOOL, DataCheck, Plan, ROWS_UNCHECKED, Values, beyond_reading};
 
-/// What is found against a roll only.
+/// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
 const MISFIT: &str = "rows-misfit";
 
-/// How many questions are put at the same time. Each may read a whole table that is larger than the node's memory: side by
-/// side they read it from the disk once, and one after the other once each.
+/// How many row checks run concurrently. Each may scan a table larger than memory, and concurrent scans share the disk reads.
 const AT_ONCE: usize = 3;
 
-/// What the rows have against a statement, empty when nothing; and what they have against a roll of it.
+/// Runs a statement's row checks. Returns the reasons why it would fail by any method, and a reason against rolling it.
 pub(super) async fn ask(
     connector: &Connector,
     node: &Node,
@@ -27,7 +26,7 @@ pub(super) async fn ask(
 ) -> (Vec<Reason>, Option<Reason>) {
     let end = Instant::now() + wish.check_timeout;
     let guard = analysis.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
-    // What the user wrote is only evaluated where it reads.
+    // A check that contains the user's expressions runs only if they have no side effects.
     let does = |check: &DataCheck| beyond_reading(&check.all, analysis.dialect);
     let checks =
         analysis.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
@@ -48,7 +47,7 @@ pub(super) async fn ask(
     for ((check, sql), answer) in questions.into_iter().zip(answers) {
         match (check, answer) {
             (_, Ok(rows)) if rows.is_empty() => {}
-            // A statement before this one makes it, and the run asks when it is there.
+            // An earlier statement creates the column or table. The run checks it once it exists.
             (None, Err(error)) if error.names_nothing() => {}
             (None, Ok(_)) => misfit = Some(cannot_cross(&sql)),
             (Some(check), Ok(rows)) => match &check.blind {
@@ -66,10 +65,10 @@ pub(super) async fn ask(
     (found, misfit)
 }
 
-/// Takes the shadow column and the table copy from the analyses whose rows they might not convert as ALTER TABLE does. Only
-/// statements for which `plan` has chosen one of them are asked. Returns whether the plan must be built again.
+/// Rules out the shadow column and pt-osc for statements with rows that they might convert differently from ALTER TABLE. Only
+/// statements for which `plan` chose one of them are checked. Returns whether the plan must be built again.
 ///
-/// What cannot be asked today, or not in time, the run asks before it begins the statement.
+/// Checks that cannot run now, or that time out, are repeated by the run before it begins the statement.
 pub(super) async fn rule_out_copies(
     connector: &Connector,
     node: &Node,
@@ -104,7 +103,7 @@ pub(super) async fn rule_out_copies(
     ruled_out
 }
 
-/// Puts one question, in a session of the user's settings where they decide what it means.
+/// Runs one row check until the deadline `end`. With `settings`, the migration's SETs are applied first.
 async fn question(
     connector: &Connector,
     node: &Node,
@@ -114,7 +113,8 @@ async fn question(
 ) -> Result<Rows, ClusterError> {
     let ask = async |session: &mut Session| {
         if let Some(settings) = settings {
-            // What the user wrote means here what it will mean in the statement: `"x"` is a text, or a name.
+            // The user's expressions must mean the same as in the statement: `sql_mode` decides whether `"x"` is a string or a
+            // name.
             session.query("SET SESSION sql_mode = @@GLOBAL.sql_mode").await?;
             for set in settings {
                 let _ = session::set(session, set, analysis.dialect, analysis.source.database.as_deref()).await?;
@@ -125,7 +125,7 @@ async fn question(
     connector.observe(node, ask).await
 }
 
-/// Rows of today would be cut while two schemas live side by side.
+/// The reason against a roll when existing values would be truncated while the two schemas coexist.
 fn cannot_cross(guard: &str) -> Reason {
     let text = format!(
         "Some values fit only one of the two schemas. During a roll, a write to such a row would store another \
@@ -141,7 +141,7 @@ fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
     Reason::new(format!("rows-{}", check.code), text)
 }
 
-/// Today's rows do not show it, and there are some.
+/// The reason for a row check that today's rows cannot answer.
 fn unasked(check: &DataCheck, why: &str) -> Reason {
     let text = format!(
         "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \

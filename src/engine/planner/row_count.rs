@@ -9,8 +9,8 @@ use crate::plan::facts::TableName;
 use crate::plan::{Analysis, ONE_TRANSACTION, StatementRole, beyond_reading};
 use crate::sql::Dialect;
 
-/// Whether the server expects a row change to look at no more rows than `most`. It evaluates functions for that, also
-/// those of views, so it is not asked where one may do more than read.
+/// Whether EXPLAIN expects a row change to examine at most `most` rows. EXPLAIN evaluates functions, also those in views, so the
+/// answer is false without asking if one could have side effects.
 pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName], most: u64) -> bool {
     if !only_reads(session, sql, tables).await {
         return false;
@@ -22,9 +22,9 @@ pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[Tab
     all.is_some_and(|looked| looked <= most)
 }
 
-/// Whether what a statement evaluates only reads. A view may call any function, so none is among the tables.
+/// Whether evaluating the statement's expressions has no side effects. False for views, which may call any function.
 async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
-    /// Longer ones hold rows of a dump.
+    /// A longer statement is a dump's INSERT, and is not examined.
     const LONGEST: usize = 1_000_000;
     const VIEW: &str =
         "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ? AND table_type LIKE '%VIEW'";
@@ -53,8 +53,8 @@ async fn writes_few(session: &mut Session, analysis: &Analysis, tables: &[TableN
     session.ask(&one_too_many, limit).await.is_ok_and(|rows| rows.is_empty())
 }
 
-/// Asks the server how many rows the statements look at that change some. Where one names what the migration only makes, the
-/// size of the table counts.
+/// Marks the row changes that touch few enough rows for one transaction. If the server cannot tell, because the migration has yet
+/// to create an object, the table's size decides.
 pub(super) async fn count_rows(
     connector: &Connector,
     node: &Node,
@@ -69,7 +69,7 @@ pub(super) async fn count_rows(
     for analysis in &mut analyses[..=last] {
         let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
         if let Some(name) = analysis.source.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
-            // One that is not there yet has no rows to count either.
+            // Ignore a database that does not exist yet: it has no rows to count.
             let _ = session.query(&format!("USE {}", quote_name(name))).await;
             database = Some(name.clone());
         }

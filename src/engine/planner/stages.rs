@@ -27,25 +27,24 @@ use crate::plan::{
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, whole_up_to,
 };
 
-/// How long a run that is to begin waits for nodes that have to catch up first.
+/// How long planning for an immediate run waits for strained nodes to catch up.
 const CATCH_UP: Duration = Duration::from_secs(20);
 
-/// What every stage works with.
 pub(super) struct Planning<'a> {
     connector: &'a Connector,
     settings: &'a Settings,
     choices: Choices<'a>,
     cluster: ClusterState,
-    /// The node whose settings stand for all: a check says where they differ.
+    /// The node whose settings stand for all nodes. A preflight check reports differences.
     server: NodeFacts,
     pub(super) profile: ServerProfile,
-    /// The node that is asked what any node can say.
+    /// The node with the fewest writes. It gets the planning queries that any node could answer.
     spare: &'a Node,
-    /// The account, where it cannot run the plan and no other is configured that can.
+    /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
 }
 
-/// What the cluster has against statements or methods. [`Situation`] explains each.
+/// The reasons found on the cluster against statements or methods. [`Situation`] explains each field.
 #[derive(Default)]
 pub(super) struct Obstacles {
     of_statements: BTreeMap<usize, Vec<Reason>>,
@@ -84,14 +83,15 @@ impl<'a> Planning<'a> {
             .await
     }
 
-    /// The plan where no statement is pending.
+    /// A plan without statements, which only records files as applied.
     pub(super) fn only_records(&self, files: PlannedFiles, read_as: Vec<FileSummary>) -> Plan {
         let mut plan = Plan { files, read_as, ..build(Vec::new(), &self.situation(&BTreeMap::new())) };
         plan.seal(basis::rests_on(&plan, &self.server, &BTreeMap::new()));
         plan
     }
 
-    /// Finds out what calls, blocks and prepared texts run. With `--read-only` it may not: it writes in scratch databases.
+    /// Finds the statements that CALLs, blocks and prepared statements would run. `--read-only` skips it: it needs scratch
+    /// databases.
     pub(super) async fn expand_calls(&self, mut texts: Vec<Text>, way: Direction, database: Option<&str>) -> Vec<Text> {
         if !self.settings.read_only
             && let Err(error) =
@@ -116,7 +116,8 @@ impl<'a> Planning<'a> {
         keep_dropped::kept(self.connector, self.spare, self.settings, analyzer, tables).await.map_err(unreadable)
     }
 
-    /// What is known before the rows are asked. Rows and privileges stand in the way of a statement's parts as of the whole.
+    /// The planning inputs without obstacles. They suffice for rewrites: rows and privileges block a split statement as they do
+    /// the whole.
     pub(super) fn situation<'s>(&'s self, sizes: &'s BTreeMap<TableName, TableFacts>) -> Situation<'s> {
         Situation {
             rates: self.cluster.rates,
@@ -168,7 +169,8 @@ impl<'a> Planning<'a> {
             obstacles.misfits.extend(misfit.map(|misfit| (analysis.index, misfit)));
         }
         for (index, reason) in refused {
-            // Rows can be corrected; what the server refuses on an empty table is wrong in itself.
+            // List the server's refusal first: rows can be fixed, but a statement that fails on an empty table is wrong in
+            // itself.
             obstacles.of_statements.entry(index).or_default().insert(0, reason);
         }
         obstacles
@@ -205,7 +207,7 @@ impl<'a> Planning<'a> {
         Ok(())
     }
 
-    /// Decides on every statement.
+    /// Chooses the method of every statement, and builds the plan.
     pub(super) async fn choose_methods(
         &self,
         tables: &KnownTables,
@@ -215,7 +217,7 @@ impl<'a> Planning<'a> {
         let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
         let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
         let mut plan = build(analyses.clone(), &situation);
-        // The tool takes its time to say that it is there, so it is asked only where it matters.
+        // pt-osc is slow to start, so look for it only if a statement could use it.
         let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
         if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
             situation.copies = true;
@@ -253,7 +255,7 @@ impl<'a> Planning<'a> {
         Ok(findings)
     }
 
-    /// Names which databases have what is named without one.
+    /// The usage error for a name without a database. Its hint lists the databases that have such a table.
     async fn without_database(&self, unqualified: &UnqualifiedName) -> Failure {
         let UnqualifiedName { name, place } = unqualified;
         let failure = Failure::usage(format!("{place}: `{name}` has no database. Nothing was changed."));

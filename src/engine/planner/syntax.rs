@@ -12,19 +12,15 @@ use crate::plan::{Analysis, StatementRole};
 use crate::reason_code;
 use crate::sql::hex_text;
 
-/// What the parser says of a text, whatever tables there are: a syntax error, an unknown data type, character set,
-/// collation, or a collation of another character set.
+/// Errors that depend on the SQL text alone: a syntax error, an unknown data type, character set or collation, or a collation of
+/// another character set.
 const OF_THE_TEXT: [u16; 5] = [1064, 4161, 1115, 1273, 1253];
 
-/// Longer ones hold rows of a dump, and would not fit into a packet when they are prepared.
+/// A longer statement is a dump's INSERT and is not checked: its PREPARE would not fit into a packet.
 const LONGEST: usize = 4_000_000;
 
-/// Has a node read every statement of the plan that it would be sent. Gives those that it cannot read, by their number.
-/// Statements that PREPARE does not take (error 1295) were read before it said so; whatever else it says is about tables and
-/// rights, which other checks look at.
-///
-/// # Errors
-/// When the node cannot be asked.
+/// Has a node PREPARE every statement, and returns the syntax errors by statement number. A statement that PREPARE does not
+/// support (error 1295) was parsed all the same. Other errors concern tables and privileges, which other checks cover.
 pub(super) async fn check(
     connector: &Connector,
     node: &Node,
@@ -37,14 +33,14 @@ pub(super) async fn check(
     for analysis in analyses {
         if analysis.source.database != database {
             database.clone_from(&analysis.source.database);
-            // Without a default database the parser stops at the first name that lacks one. A database that is only
-            // made by this very plan is not there yet; then it stops at that name, which is no syntax error.
+            // Select the database, or the parser stops at the first unqualified name. If this plan has yet to create it, the
+            // parser stops there all the same, with an error that is no syntax error.
             if let Some(name) = &database {
                 server_only(session.query(&format!("USE {}", quote_name(name))).await)?;
             }
         }
         let sql = match analysis.role {
-            // The rules know better words.
+            // The offline rules have already found a problem, and explain it better.
             _ if !analysis.problems.is_empty() => continue,
             StatementRole::Change => reads(analysis),
             // The server prepares no EXECUTE.
@@ -68,13 +64,13 @@ pub(super) async fn check(
                 unreadable.extend(reason.map(|reason| (analysis.index, reason)));
                 continue;
             }
-            // An unknown statement head is most likely a typing error, and the server says where it is.
+            // An unknown statement is most likely a typing error, and the server's message says where it is.
             StatementRole::Unsupported(_) if analysis.effect.kind == Kind::Unknown => reads(analysis),
             StatementRole::Rows | StatementRole::LeftOut(_) | StatementRole::Unsupported(_) => continue,
         };
         if read_as != Some(analysis.dialect) && !reads_alike(&mut session, analysis.dialect).await? {
             unreadable.insert(analysis.index, read_otherwise());
-            // So would it read what follows.
+            // The following statements would be misread too.
             break;
         }
         read_as = Some(analysis.dialect);
@@ -86,7 +82,7 @@ pub(super) async fn check(
     Ok(unreadable)
 }
 
-/// What the server's parser has against a text.
+/// Turns the result of a PREPARE into a refusal if it is a syntax error. Other server errors are ignored.
 fn answer(analysis: &Analysis, answer: Result<Rows, ClusterError>) -> Result<Option<Reason>, ClusterError> {
     match answer {
         Err(ClusterError::Server { code, message, .. }) if OF_THE_TEXT.contains(&code) => {
@@ -96,7 +92,7 @@ fn answer(analysis: &Analysis, answer: Result<Rows, ClusterError>) -> Result<Opt
     }
 }
 
-/// The file sets `sql_mode` to something that only the server can evaluate.
+/// The refusal for a file whose `sql_mode` only the server can evaluate, and which changes how quotes are parsed.
 fn read_otherwise() -> Reason {
     let text = "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
                 'MODE,MODE', and SET NAMES utf8mb4.";
@@ -118,14 +114,14 @@ fn syntax_error(analysis: &Analysis, message: &str) -> Reason {
     Reason::new(reason_code::REFUSED_BY_SERVER, text)
 }
 
-/// The file's line and column, both 1-based, for `.. near 'TEXT' at line N`, where N counts from the statement's first
-/// line and TEXT begins at the place (and is cut after 80 characters).
+/// The 1-based line and column in the file for the server's `.. near 'TEXT' at line N`. N counts from the statement's first line;
+/// TEXT starts at the error and is cut after 80 characters.
 fn place(analysis: &Analysis, message: &str) -> (usize, usize) {
     let Some(near) = near(message) else { return (analysis.source.line, analysis.column) };
     let number = message.rsplit(" at line ").next().and_then(|tail| tail.trim().parse::<usize>().ok()).unwrap_or(1);
     let line = analysis.source.sql.lines().nth(number - number.min(1)).unwrap_or_default();
     let first = near.lines().next().unwrap_or_default();
-    // The last place at which it stands is the best guess when a text repeats itself; the server says nothing better.
+    // If TEXT occurs several times in the line, guess the last: the server gives no column.
     let column = match line.rfind(first) {
         Some(at) if !first.is_empty() => line[..at].chars().count(),
         // An empty text stands for the end of the statement.

@@ -15,28 +15,26 @@ use crate::plan::facts::{TableFacts, TableName, Unseen};
 use crate::plan::{Amount, Named};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope, compare};
 
-/// What was seen of the tables.
 pub(super) struct KnownTables {
     /// The tables that the statements name.
     pub(super) named: Vec<TableName>,
-    /// What statements are judged on.
+    /// The schema model on which statements are analyzed. The analysis updates it.
     pub(super) catalog: Catalog,
-    /// Each table where it is largest, with statistics that are not old where a node has such.
+    /// Each table's size on the node where it is largest, preferring nodes with fresh statistics.
     pub(super) sizes: BTreeMap<TableName, TableFacts>,
-    /// Each table's definition.
     pub(super) definitions: BTreeMap<TableName, String>,
-    /// Whether all nodes define them alike.
+    /// The findings on whether all nodes define the tables alike.
     pub(super) findings: Vec<Finding>,
-    /// What was known of the tables before any statement.
+    /// The schema model before the first statement.
     pub(super) before: Catalog,
     /// The views, triggers, routines and events, where a statement takes something away that they may name.
     pub(super) programs: Option<Programs>,
 }
 
-/// How long a node may take to apply what another one has, before what it holds is called a difference.
+/// How long a lagging node may take to catch up before its definitions count as different.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
-/// Looks at the tables on all nodes.
+/// Reads the definitions and sizes of the named tables on all nodes.
 pub(super) async fn read_tables(
     connector: &Connector,
     named: &Named,
@@ -71,11 +69,11 @@ pub(super) async fn read_tables(
     };
     let Some(snapshots) = snapshots else { return seen };
     sizes.extend(of_databases);
-    // A node that could not be asked has a check of its own.
+    // Unreachable nodes are skipped here, because another check reports them.
     let mut doc_ids: BTreeMap<TableName, Option<bool>> = BTreeMap::new();
     for node in sizes.into_iter().flatten() {
         for (name, facts) in node.tables {
-            // Where the nodes differ, either may be what a statement meets.
+            // If the nodes disagree on the hidden full-text column, treat it as unknown.
             let doc_id = doc_ids.entry(name.clone()).or_insert(facts.doc_id);
             if *doc_id != facts.doc_id {
                 *doc_id = None;
@@ -119,7 +117,7 @@ pub(super) async fn read_tables(
     seen
 }
 
-/// Marks the keys that a new key of the migration would replace. An account that may only read does not find them.
+/// Marks the implicit foreign key indexes that a new index of the migration would replace. A read-only account cannot find them.
 async fn know_implicit_keys(connector: &Connector, node: &str, named: &Named, seen: &mut KnownTables) {
     let Some(node) = connector.node(node).ok().filter(|_| !connector.is_read_only()) else { return };
     match implicit_keys::find(connector, node, &seen.catalog, &named.key_columns).await {
@@ -155,7 +153,7 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
     session.send_ahead(&[DATABASES, PROGRAMS, ACCOUNTS]).await?;
     for row in session.query(DATABASES).await?.iter() {
         let (charset, collation) = (row.get(1)?, row.get(2)?);
-        // Where the server hides a program from the account, it would not let it be dropped either.
+        // The list counts as complete: a program that the server hides from the account could not be dropped by it either.
         let known = Database {
             there: true,
             charset: Some(charset),
@@ -177,7 +175,7 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
         let home = catalog.databases.entry(row.get(0)?).or_default();
         home.programs.insert((kind.name(), row.get::<String>(2)?.to_lowercase()));
     }
-    // Without a privilege on it accounts stay unknown.
+    // Without the privilege to read `mysql.user`, accounts stay unknown.
     if let Ok(rows) = session.query(ACCOUNTS).await {
         let accounts: Result<Vec<(String, String)>, ClusterError> =
             rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect();
@@ -186,11 +184,10 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
     Ok(())
 }
 
-/// Keeps what two nodes say of a table: they hold the same rows, so the statistics of one that has counted them lately count
-/// for both, with the larger files.
+/// Merges two nodes' facts about one table. The rows are the same, so fresh statistics win; the file size is the larger one.
 fn larger(known: &mut TableFacts, other: TableFacts) {
     let files = known.file_bytes.max(other.file_bytes);
-    // A node that has rebuilt the table by itself keeps it in another format. The old one allows less.
+    // A node that rebuilt the table alone may have another row format. Assume the older format, which allows less.
     let old = |facts: &TableFacts| {
         facts.row_format.as_deref().is_some_and(|format| matches!(format, "Compact" | "Redundant"))
     };
@@ -203,8 +200,8 @@ fn larger(known: &mut TableFacts, other: TableFacts) {
     known.row_format = format;
 }
 
-/// Looks at the definitions on all nodes that answer. A change that somebody else has just made reaches the nodes one
-/// after the other, so where they differ, each applies first what the cluster has by then.
+/// Reads the definitions on all reachable nodes. If they differ, waits for the nodes to catch up and reads again, because
+/// somebody else's DDL may still be replicating.
 async fn snapshots(connector: &Connector, names: &[TableName]) -> Snapshots {
     let scope = Scope { tables: names.to_vec(), ..Scope::default() };
     let seen = read(connector, &scope).await;
@@ -220,7 +217,7 @@ async fn read(connector: &Connector, scope: &Scope) -> Snapshots {
     for (node, snapshot) in snapshot_all(connector, scope).await {
         match snapshot {
             Ok(snapshot) => seen.shown.push((node, snapshot)),
-            // A node that could not be asked at all has a check of its own.
+            // Another check reports unreachable nodes.
             Err(error) if error.is_connect() => {}
             Err(error) => seen.hidden.push((node, error)),
         }
@@ -228,13 +225,14 @@ async fn read(connector: &Connector, scope: &Scope) -> Snapshots {
     seen
 }
 
-/// What the nodes say of the tables, and which of them answered with an error.
+/// The table definitions from each node that showed them, and the errors of those that did not.
 struct Snapshots {
     shown: Vec<(String, SchemaSnapshot)>,
     hidden: Vec<(String, ClusterError)>,
 }
 
-/// A change on top of a difference makes two of them. A definition that is not shown is not known to be the same.
+/// Checks that all nodes define the tables alike, since a change would compound a difference. An unreadable definition does not
+/// pass.
 fn agreement(snapshots: &Snapshots) -> Vec<Finding> {
     let finding = |verdict, saw: String, advice: String| Finding::new("same-definition", verdict, saw, advice);
     let comparison = compare(&snapshots.shown);

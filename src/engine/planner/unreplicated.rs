@@ -1,5 +1,5 @@
-//! Statements that the nodes refuse by `wsrep_mode`, or after which they would hold different rows: by tables that Galera does not
-//! replicate, or by time zones.
+//! Finds statements that `wsrep_mode` forbids, or that would leave the nodes with different rows because of unreplicated tables
+//! or differing time zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::plan::{
 use crate::usage::{Program, lower};
 use crate::verify::SYSTEM_DATABASES;
 
-/// What stands in the way of statements, by their numbers. `node` is asked what any node can say.
+/// The reasons, by statement number, why statements would be refused or not replicate. `node` answers the queries.
 pub(super) async fn obstacles(
     connector: &Connector,
     node: &Node,
@@ -78,7 +78,7 @@ pub(super) async fn obstacles(
         schema.follow(analysis);
     }
     if !elsewhere.is_empty() {
-        // Names in programs are known in lower case only.
+        // Table names from stored programs are known only in lower case.
         let databases: Vec<String> = (seen.before.databases.keys())
             .filter(|name| elsewhere.keys().any(|table| table.database.eq_ignore_ascii_case(name)))
             .cloned()
@@ -93,7 +93,7 @@ pub(super) async fn obstacles(
     Ok(found)
 }
 
-/// The programs of today, where a change of rows may run one.
+/// The existing stored programs, if a row change of the migration could run one; otherwise none.
 async fn programs_run(
     connector: &Connector,
     node: &Node,
@@ -116,7 +116,7 @@ async fn programs_run(
     }
 }
 
-/// The tables of today whose rows a statement takes over into a table that is replicated.
+/// The existing tables whose rows a statement copies or converts into a replicated table.
 fn taken_over(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
     if analysis.role == StatementRole::Rows || analysis.backfill.filled {
         return analysis
@@ -133,7 +133,7 @@ fn taken_over(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
     analysis.data.weighs.clone().filter(|_| converts && analysis.effect.kind == Kind::AlterTable).unwrap_or_default()
 }
 
-/// Why the nodes are not known to hold the same rows in a table.
+/// Compares a table's checksum on all nodes. Returns a reason if the rows differ, or could not be compared.
 async fn differences(connector: &Connector, name: &TableName, table: &Table, choices: &Choices<'_>) -> Option<Reason> {
     connector.waits_for(format!("comparing the rows of {name} on all nodes"));
     let sql = checksum(name, table);

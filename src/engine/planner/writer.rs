@@ -15,9 +15,9 @@ use crate::plan::check::Finding;
 use crate::plan::facts::NodeObservation;
 use crate::plan::{Method, Plan, Writer, writer};
 
-/// How long the balancers may take to answer. Only a roll needs them, and it asks again.
+/// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long clients are watched.
+/// How long client connections and commits are sampled.
 const SAMPLE: Duration = Duration::from_millis(500);
 
 fn fleet(connector: &Connector, settings: &Settings) -> Option<Fleet> {
@@ -41,7 +41,7 @@ pub(crate) async fn find_writer(
 
 /// Gives a plan its writer, and the order of its nodes.
 pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[NodeObservation], plan: &mut Plan) {
-    // A statement in TOI meets no client's rows, so it needs no balancer.
+    // TOI cannot conflict with clients' row writes, so the balancers need not be asked for the writer.
     plan.writer = match plan.passes.iter().all(|pass| pass.method == Method::Toi) {
         true => writer::writer(nodes, None, false),
         false => find_writer(connector, settings, nodes).await,
@@ -49,7 +49,7 @@ pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[N
     plan.nodes = writer::roll_order(nodes, plan.writer.as_ref());
 }
 
-/// What a person must know of the clients before a roll. A node that cannot be asked has a check of its own.
+/// Findings about the platform and the clients before a roll. Unreachable nodes are left to another check.
 pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &Plan) -> Vec<Finding> {
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
     let mut found = platform::findings(connector, &fleet).await;
@@ -58,13 +58,13 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &
 }
 
 async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Finding> {
-    // The look that comes first shows whether the balancers answer at all.
+    // This first request also shows whether the balancers answer at all.
     let monitors = timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok);
     let Some(monitors) = monitors else { return Vec::new() };
     let of_node = async |node: &Node| {
         let look = async |session: &mut Session| {
             let mut others = monitors.clone();
-            // Such as the lease of `schema migrate`.
+            // Sessions of our own account are no clients, such as the one that holds the lease of `schema migrate`.
             others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
             let mut found = Vec::from_iter(bypass(session, fleet, plan, others).await?);
             if plan.writer.as_ref().is_some_and(|writer| writer.node == node.name && writer.pinned) {
@@ -80,7 +80,7 @@ async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Fi
     join_all(connector.nodes().iter().map(of_node)).await.into_iter().flatten().collect()
 }
 
-/// Compares a node's clients with what the balancers count. `others` are users that are no clients.
+/// Detects clients that bypass the balancers, by comparing a node's process list with their counts. `others` are users to ignore.
 async fn bypass(
     session: &mut Session,
     fleet: &Fleet,

@@ -11,7 +11,7 @@ use crate::server_error;
 use crate::sql::{Dialect, Token, replaced, tokens};
 use crate::verify::SCRATCH_PREFIX;
 
-/// Drops the scratch databases of a process that was killed. Names end in the number of the session that made them.
+/// Drops the scratch databases of killed processes. Each name contains the id of the session that created it.
 pub(crate) async fn clean(connector: &Connector) {
     if connector.is_read_only() {
         return;
@@ -43,31 +43,31 @@ pub(crate) async fn clean(connector: &Connector) {
     }
 }
 
-/// Copying a table of more partitions would take longer than it is worth: each is a file.
+/// Tables with more partitions get no scratch copy: each partition is a file, so it would take too long.
 const PARTITIONS: usize = 64;
 
-/// How like a scratch table is to the one that it stands for.
+/// How closely a scratch copy matches the real table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Likeness {
-    /// Both are defined alike, or absent.
+    /// The copy has the same definition as the real table, or neither exists.
     Same,
-    /// The server prints the copy in other words, such as those of a newer version.
+    /// The copy exists, but SHOW CREATE prints it differently, for example in a newer version's wording.
     Reworded,
-    /// There is none, or only something of that name.
+    /// The table could not be copied. At most a placeholder of that name exists.
     None,
 }
 
-/// Scratch databases in the place of real ones.
+/// The scratch databases that stand in for real ones, with the mapping between their names.
 pub(crate) struct ScratchDatabase {
-    /// The scratch name of each database of the server, needed or not: no text may reach a real one.
+    /// The scratch name of every database on the server, even unused ones, so that no SQL can reach a real database.
     names: BTreeMap<String, String>,
     /// The databases by the numbers that end their scratch names.
     numbered: Vec<String>,
-    /// What scratch names begin with, up to their numbers.
+    /// The prefix of all scratch names of this session. A number follows it.
     prefix: String,
     /// The character set and collation of each database of the server, as options of CREATE DATABASE.
     defaults: BTreeMap<String, String>,
-    /// The databases that were asked for.
+    /// The real databases that were passed to `add`.
     wanted: BTreeSet<String>,
     /// How the servers print and compare names.
     settings: Settings,
@@ -83,7 +83,7 @@ impl ScratchDatabase {
             wanted: BTreeSet::new(),
             settings: settings.clone(),
         };
-        // These two only describe the server; the query skips them.
+        // `information_schema` and `performance_schema` only describe the server, so they get no scratch name.
         let sql = "SELECT schema_name, default_character_set_name, default_collation_name FROM information_schema.schemata WHERE \
                    LOWER(schema_name) NOT IN ('information_schema', 'performance_schema')";
         for row in session.query(sql).await?.iter() {
@@ -94,7 +94,7 @@ impl ScratchDatabase {
         Ok(scratch)
     }
 
-    /// The name as the server keeps it.
+    /// Folds the case of a name as the server does.
     pub(crate) fn fold(&self, name: &str) -> String {
         self.settings.fold(name).into_owned()
     }
@@ -111,19 +111,19 @@ impl ScratchDatabase {
         scratch
     }
 
-    /// The scratch database of a database that was asked for.
+    /// The scratch name of a database, if it was passed to `add`.
     pub(crate) fn of(&self, database: &str) -> Option<&String> {
         let database = self.fold(database);
         self.names.get(&database).filter(|_| self.wanted.contains(&database))
     }
 
-    /// The databases that were asked for, and their scratch databases.
+    /// The real and the scratch name of each database that was passed to `add`.
     pub(crate) fn databases(&self) -> impl Iterator<Item = (&String, &String)> {
         self.names.iter().filter(|(database, _)| self.wanted.contains(*database))
     }
 
-    /// Makes the scratch database of a database, if it has none yet. One that is not there, and that
-    /// the migration does not make, has only a name, so that the server misses it here, too.
+    /// Creates the scratch database for a real one. If the real one is missing and not `may_be_made`, only the name is reserved,
+    /// so that statements fail here as they would for real.
     pub(crate) async fn add(
         &mut self,
         session: &mut Session,
@@ -141,14 +141,15 @@ impl ScratchDatabase {
         Ok(())
     }
 
-    /// Drops what was made. A session that was interrupted may still run a statement: another one drops it then, once it is gone.
+    /// Drops the scratch databases and closes the session. An interrupted session may still be running a statement, so its
+    /// databases are left for a later [`clean`].
     pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
         self.drop_all(&mut session).await?;
         session.close().await;
         Ok(())
     }
 
-    /// The same, where the session goes on.
+    /// Drops the scratch databases and keeps the session open.
     pub(crate) async fn drop_all(&self, session: &mut Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
@@ -158,14 +159,14 @@ impl ScratchDatabase {
         Ok(())
     }
 
-    /// Copies what the name stands for into the scratch database, without rows.
+    /// Copies a table, view or sequence into the scratch database, without rows.
     pub(crate) async fn copy_one(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
         self.copied(session, name, false).await
     }
 
-    /// `is_plain`: the session is copying another table, and has the settings for that.
+    /// Copies one definition. `is_plain` means that an enclosing copy has already set the session up for that.
     async fn copied(&self, session: &mut Session, name: &TableName, is_plain: bool) -> Result<Likeness, ClusterError> {
-        /// The last one is ER_BAD_DB_ERROR.
+        /// The errors for a missing table or database.
         const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
         let Some(scratch) = self.of(&name.database) else { return Ok(Likeness::None) };
         let shown = match shown(session, &show(&name.database, &name.table)).await {
@@ -180,10 +181,10 @@ impl ScratchDatabase {
         if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > PARTITIONS {
             return Ok(Likeness::None);
         }
-        // The tables of a MERGE table are not here; without any it is as good. They are the last of its options.
+        // Cut a MERGE table's UNION, its last option: the member tables are not copied, and it serves as well without them.
         let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
         let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
-        // SHOW CREATE prints names in backquotes, and what refers to each other comes in any order.
+        // Empty `sql_mode` matches the backquotes of SHOW CREATE. Foreign key checks are off, as tables come in any order.
         const PLAIN: &str = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
                              SET SESSION sql_mode = '', foreign_key_checks = 0";
         const BACK: &str = "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
@@ -196,7 +197,7 @@ impl ScratchDatabase {
         Ok(likeness)
     }
 
-    /// Runs the statement that makes the copy of a table which the server has `shown` so.
+    /// Runs `create`, and compares the resulting copy with `shown`, the real table's definition.
     async fn make_copy(
         &self,
         session: &mut Session,
@@ -205,7 +206,7 @@ impl ScratchDatabase {
         shown: &str,
     ) -> Result<Likeness, ClusterError> {
         let made = match self.run(session, create, true).await {
-            // It is here already.
+            // The table was already copied.
             Err(ClusterError::Server { code: server_error::TABLE_EXISTS_ERROR, .. }) => Ok(()),
             made => made,
         };
@@ -213,13 +214,13 @@ impl ScratchDatabase {
             Ok(()) => match self.shown(session, name).await {
                 Ok(copy) if copy == shown => Ok(Likeness::Same),
                 Ok(_) => Ok(Likeness::Reworded),
-                // A MERGE table over others that are not here.
+                // A MERGE table whose member tables were not copied.
                 Err(ClusterError::Server { .. }) => Ok(Likeness::None),
                 Err(error) => Err(error),
             },
             Err(ClusterError::Server { .. }) => {
                 if !shown.starts_with("CREATE TABLE") {
-                    // That there is a view of that name is what still can be known.
+                    // The view cannot be copied, so create a placeholder that at least takes its name.
                     let view = format!("CREATE VIEW {} AS SELECT 1", quote_name(&name.table));
                     server_only(session.query(&view).await)?;
                 }
@@ -229,8 +230,8 @@ impl ScratchDatabase {
         }
     }
 
-    /// Makes the copy of a table again, so that its foreign keys make these keys, as they did in the real one. Says whether
-    /// that has worked; else the copy keeps keys that the real table would lose.
+    /// Recreates a scratch table so that `keys` are implicit foreign key indexes, as in the real table. Returns whether that
+    /// worked; if not, the copy keeps indexes that the real table would lose.
     pub(crate) async fn make_implicit(
         &self,
         session: &mut Session,
@@ -254,7 +255,7 @@ impl ScratchDatabase {
         Ok(false)
     }
 
-    /// Copies a trigger, which never runs here: its name is taken, and it goes with its table.
+    /// Copies a trigger. It never fires here, but it takes its name and is dropped with its table.
     pub(crate) async fn copy_trigger(
         &self,
         session: &mut Session,
@@ -286,12 +287,12 @@ impl ScratchDatabase {
         Ok(self.real(&shown(session, &self.show(name)).await?))
     }
 
-    /// The query for that.
+    /// The SHOW CREATE TABLE statement for a table's scratch copy.
     pub(crate) fn show(&self, name: &TableName) -> String {
         show(self.of(&name.database).map_or(name.database.as_str(), String::as_str), &name.table)
     }
 
-    /// The text with the real databases in the place of the scratch ones.
+    /// Replaces scratch database names in a text by the real names.
     pub(crate) fn real(&self, text: &str) -> String {
         let mut parts = text.split(&self.prefix);
         let mut real = parts.next().unwrap_or_default().to_owned();
@@ -307,8 +308,7 @@ impl ScratchDatabase {
         real
     }
 
-    /// Copies a trigger with its table, which DROP TRIGGER does not name. Says whether the server can judge by the copy: not where
-    /// the table cannot be copied.
+    /// Copies a trigger together with its table, which DROP TRIGGER does not name. Returns false if the table cannot be copied.
     pub(crate) async fn copy_with_table(
         &self,
         session: &mut Session,
@@ -324,8 +324,8 @@ impl ScratchDatabase {
         Ok(likeness != Likeness::None)
     }
 
-    /// Runs a statement. What it needs but was not listed, such as the sequence of a default, is copied when the server asks
-    /// for it. `copying` while the session reads definitions, which the server itself has written.
+    /// Runs a statement in the scratch databases. Objects that the server reports missing, such as a default's sequence, are
+    /// copied on demand. `copying` is true if the SQL is a definition that the server itself printed.
     pub(crate) async fn run(&self, session: &mut Session, sql: &str, copying: bool) -> Result<(), ClusterError> {
         let mut asked = BTreeSet::new();
         loop {
@@ -347,15 +347,15 @@ impl ScratchDatabase {
         }
     }
 
-    /// The real name of what is not there: `Table 'scratch.s' doesn't exist`.
+    /// The real name of the table in the error `Table 'scratch.s' doesn't exist`.
     fn missing(&self, message: &str) -> Option<TableName> {
         let (scratch, table) = message.split('\'').nth(1)?.split_once('.')?;
         let database = self.real(scratch);
         (database != scratch).then(|| TableName::new(&database, table))
     }
 
-    /// The databases of the server whose names a text has before a dot, and those of them that it also has elsewhere: there a
-    /// table or an alias may be meant.
+    /// The databases that the SQL uses as qualifiers, and those of them that also occur unqualified and so may be a table or
+    /// alias.
     pub(crate) fn named(&self, sql: &str, dialect: Dialect) -> (BTreeSet<String>, BTreeSet<String>) {
         let tokens = tokens(sql, dialect);
         let (mut before, mut elsewhere) = (BTreeSet::new(), BTreeSet::new());
@@ -373,7 +373,7 @@ impl ScratchDatabase {
         (before, both)
     }
 
-    /// The text with the scratch databases in the place of the real ones.
+    /// Replaces real database names in SQL by their scratch names.
     pub(crate) fn renamed(&self, sql: &str, dialect: Dialect) -> String {
         let tokens = tokens(sql, dialect);
         replaced(sql, &tokens, |at, token| {
@@ -386,7 +386,7 @@ impl ScratchDatabase {
     }
 }
 
-/// Whether a name stands before a dot, and none before it.
+/// Whether the token is the first part of a dotted name.
 fn is_qualifier(tokens: &[Token], at: usize) -> bool {
     let is_dot = |at: Option<usize>| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(b'.'));
     tokens[at].is_name() && is_dot(Some(at + 1)) && !is_dot(at.checked_sub(1))
@@ -402,7 +402,7 @@ fn partitions(shown: &str) -> usize {
 }
 
 fn show(database: &str, table: &str) -> String {
-    // The mode decides on the quotes and on what is printed at all, the zone on the defaults of a TIMESTAMP.
+    // `sql_mode` affects the quotes and what is printed at all; the time zone affects TIMESTAMP defaults.
     format!(
         "SET STATEMENT sql_mode = '', sql_quote_show_create = 1, time_zone = DEFAULT FOR SHOW CREATE TABLE {}.{}",
         quote_name(database),
@@ -415,7 +415,7 @@ async fn shown(session: &mut Session, show: &str) -> Result<String, ClusterError
     Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
 }
 
-/// Passes over what the server answers.
+/// Ignores a result or an error from the server, but passes on connection errors.
 pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<(), ClusterError> {
     match answer {
         Ok(_) | Err(ClusterError::Server { .. }) => Ok(()),
@@ -423,8 +423,8 @@ pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<(), Clus
     }
 }
 
-/// What SHOW CREATE TABLE prints, so that the foreign keys make these keys again; `None` where one has no foreign key left.
-/// The server prints one element a line.
+/// Rewrites SHOW CREATE TABLE output so that the foreign keys create `keys` implicitly. `None` if a key has no foreign key.
+/// Relies on the server printing one element per line.
 fn by_foreign_keys(shown: &str, keys: &[String]) -> Option<String> {
     let end = shown.rfind("\n) ENGINE=")?;
     let mut lines: Vec<String> = shown[..end].lines().map(|line| line.trim_end_matches(',').to_owned()).collect();

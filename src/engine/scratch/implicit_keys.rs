@@ -1,4 +1,4 @@
-//! The index that the server makes for a foreign key. It goes as soon as another index can serve, also years later.
+//! Finds implicit keys: indexes that the server created for a foreign key, and drops as soon as another index can serve.
 //!
 //! Only a flag in the table's file marks it. SHOW CREATE TABLE loses the flag and CREATE TABLE .. LIKE keeps it (10.11.19).
 
@@ -11,7 +11,7 @@ use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Catalog, Key, Table};
 use crate::plan::facts::TableName;
 
-/// The names of the implicit keys that begin with one of `columns`, in lower case: only these can be replaced.
+/// The names of each table's implicit keys that begin with one of `columns` (in lower case). Only these can be replaced.
 ///
 /// # Errors
 /// The account may not make scratch databases, or the node does not answer.
@@ -58,7 +58,7 @@ fn may_be_implicit(table: &Table, key: &Key, columns: &BTreeSet<String>) -> bool
         && first.is_some_and(|column| columns.contains(&column.name.to_lowercase()))
 }
 
-/// Those of `keys` that go from an empty copy when it gets each of them a second time.
+/// Those of `keys` that are implicit: they vanish from an empty copy of the table when an equal index is added.
 async fn replaced(
     session: &mut Session,
     copy: &TableName,

@@ -1,8 +1,8 @@
-//! The whole migration is rehearsed once on empty copies of the tables concerned, on one node. The server itself says
-//! what it refuses, how it runs each statement and what that leaves, before anything has changed.
+//! Rehearses the whole migration on empty copies of its tables, on one node. Before anything has changed, the server shows which
+//! statements it refuses, how it runs the others, and which definitions result.
 //!
-//! What rows or the history of a table decide (instantly added columns, hidden full-text columns, duplicates) an empty
-//! copy cannot show; the rules know that. Where both speak, the more expensive answer counts.
+//! An empty copy cannot show what depends on rows or a table's history (instantly added columns, hidden full-text columns,
+//! duplicates); the offline rules cover that. Where both have an answer, the more expensive one counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,18 +25,18 @@ const NEEDS_MORE: [u16; 2] =
 /// What the server did with a statement.
 #[derive(Debug, Default)]
 pub(crate) struct RehearsalResult {
-    /// Why it refuses it, in its own words.
+    /// The server's error, if it refused the statement.
     pub(crate) refused: Option<Reason>,
-    /// How it ran it; `None` where there is only one way.
+    /// The algorithm and lock that the server used; `None` if the statement has no choice.
     pub(crate) way: Option<ServerChoice>,
     /// What SHOW CREATE TABLE prints of its tables afterwards.
     pub(crate) leaves: Vec<(TableName, String)>,
 }
 
-/// By the number of the statement. One that is not here was not played.
+/// Rehearsal results by statement number. A statement without an entry was not rehearsed.
 pub(crate) type RehearsalResults = BTreeMap<usize, RehearsalResult>;
 
-/// Plays the statements on a node.
+/// Rehearses the statements in scratch databases on a node.
 ///
 /// # Errors
 /// When the account may not do that, or the node does not answer. Nothing but scratch databases was touched; what could not
@@ -79,8 +79,8 @@ pub(crate) async fn run_on_copies(
     played.map(|()| rehearsal.shown)
 }
 
-/// What the session is set up for after the rehearsal. `None` where that does not serve another one: its SETs must all come first,
-/// and change nothing of how tables are copied.
+/// The key under which the rehearsal's session is pooled for reuse. `None` unless all SETs come first and do not affect how
+/// tables are copied.
 fn purpose(analyses: &[Analysis]) -> Option<String> {
     const HARMLESS: [&str; 3] = ["SET foreign_key_checks = ", "SET sql_mode = ", "SET unique_checks = "];
     let is_set = |analysis: &&Analysis| analysis.role == StatementRole::Session;
@@ -95,21 +95,21 @@ fn purpose(analyses: &[Analysis]) -> Option<String> {
 
 struct Rehearsal {
     scratch: ScratchDatabase,
-    /// How the current statement was read.
+    /// The dialect in which the current statement was parsed.
     dialect: Dialect,
-    /// How the server reads in this session, as far as that was asked.
+    /// The dialect that the server's session is confirmed to use; `None` after a SET.
     mode: Option<Dialect>,
-    /// Tables that are not as the migration would have them here: what the server misses in them means nothing.
+    /// Tables whose scratch copy may differ from the real state, so that errors about missing names in them prove nothing.
     unsure: BTreeSet<TableName>,
-    /// Tables that the server prints in other words than the real ones.
+    /// Tables whose scratch copy SHOW CREATE prints differently from the real table.
     reworded: BTreeSet<TableName>,
     /// Statements about triggers of tables that cannot be copied.
     unlike: BTreeSet<usize>,
-    /// What the migration makes and is not played, in lower case.
+    /// The lower-case names of routines and other objects that the migration creates but the rehearsal skips.
     routines: BTreeSet<String>,
-    /// Something was not played that any table may depend on.
+    /// A skipped statement may have changed any table, so all copies are unreliable from here on.
     lost: bool,
-    /// The session has run the SETs in an earlier rehearsal.
+    /// The pooled session has already run the migration's SETs.
     is_set: bool,
     shown: RehearsalResults,
 }
@@ -133,7 +133,7 @@ impl Rehearsal {
                 }
             }
             if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
-                // The plan refuses it.
+                // The server would parse the statement differently, so the plan refuses it.
                 self.lost = true;
                 continue;
             }
@@ -153,7 +153,7 @@ impl Rehearsal {
                 }
                 StatementRole::Rows => self.rows(session, analysis).await?,
                 StatementRole::LeftOut(_) => {}
-                // The plan refuses it, and goes on as if it had run.
+                // The plan refuses this statement but goes on as if it had run, so its tables' copies are unreliable.
                 StatementRole::Unsupported(_) => {
                     let names: Vec<TableName> = analysis.effect.tables.iter().map(|name| self.fold(name)).collect();
                     self.unsure.extend(names);
@@ -207,7 +207,7 @@ impl Rehearsal {
                 self.scratch.copy_trigger(session, &name.database, trigger).await?;
             }
         }
-        // DROP TRIGGER does not name the table. It comes with the trigger.
+        // DROP TRIGGER does not name its table, so look the table up and copy both.
         for analysis in analyses.iter().filter(|analysis| analysis.effect.kind == Kind::DropTrigger) {
             let tree = parse(&analysis.source.sql, analysis.dialect);
             let Some(name) = tree.objects.first() else { continue };
@@ -227,7 +227,7 @@ impl Rehearsal {
         self.lost || mentioned(analysis).any(|name| self.unsure.contains(&self.fold(&name)))
     }
 
-    /// Follows what shapes the session. It decides how the texts after it are read.
+    /// Applies a SET of the migration to the rehearsal's session. It may change how later statements are parsed.
     async fn set(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         if has_safe_engines(&analysis.source.sql, analysis.dialect) {
             server_only(
@@ -239,7 +239,7 @@ impl Rehearsal {
         Ok(())
     }
 
-    /// Whether the server reads the statement as it was read here.
+    /// Whether the session's `sql_mode` parses the statement in the dialect in which it was analyzed.
     async fn follow_dialect(&mut self, session: &mut Session, analysis: &Analysis) -> Result<bool, ClusterError> {
         if self.mode != Some(analysis.dialect) && reads_alike(session, analysis.dialect).await? {
             self.mode = Some(analysis.dialect);
@@ -248,9 +248,9 @@ impl Rehearsal {
         Ok(self.mode == Some(analysis.dialect))
     }
 
-    /// Has the server read the text of a statement that is not run, because it works on files of the real table.
+    /// Only checks the syntax of a statement that cannot be rehearsed because it works on the real table's files.
     async fn read(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
-        // A connection has a password, and the server logs what it reads.
+        // Skip a CONNECTION option: it holds a password, and the server logs what it parses.
         if !matches!(analysis.effect.kind, Kind::AlterTable | Kind::CreateTable)
             || names(&analysis.source.sql, &["CONNECTION"])
         {
@@ -276,7 +276,8 @@ impl Rehearsal {
         }
     }
 
-    /// Runs a statement in the cheapest way that the server takes. `None` where there is only one.
+    /// Runs a statement with the cheapest ALGORITHM and LOCK that the server accepts, and returns them. `None` if there is no
+    /// choice.
     async fn cheapest(
         &self,
         session: &mut Session,
@@ -289,7 +290,7 @@ impl Rehearsal {
             session.send_ahead(&[Session::as_one(sql).as_str()].into_iter().chain(shows).collect::<Vec<_>>()).await?;
             return self.scratch.run(session, sql, false).await.map(|()| None);
         };
-        // A copy asks for the next row until there is none, so that even the copy of an empty table shows.
+        // A table copy raises `Handler_read_rnd_next` even on an empty table, which is how it is detected.
         let mut way = ServerChoice { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
         while let Some(lock) = way.lock
             && let Some(text) = in_this_way(sql, self.dialect, way.algorithm, lock)
@@ -301,7 +302,7 @@ impl Rehearsal {
             let before = rows_read(session).await?;
             match self.scratch.run(session, &text, false).await {
                 Ok(()) => {
-                    // ALGORITHM=INSTANT is taken for some copies too.
+                    // The server accepts ALGORITHM=INSTANT for some statements that copy the table.
                     if rows_read(session).await? > before {
                         way.algorithm = Algorithm::Copy;
                     }
@@ -311,7 +312,7 @@ impl Rehearsal {
                     let Some(next) = next(way, &message) else { break };
                     way = next;
                 }
-                // The plain text gets plain words.
+                // Run the statement as written, so that the error is not about the added clauses.
                 Err(ClusterError::Server { .. }) => break,
                 Err(error) => return Err(error),
             }
@@ -323,7 +324,7 @@ impl Rehearsal {
         Ok(copied.then_some(ServerChoice { algorithm: Algorithm::Copy, lock: analysis.judgement.lock }))
     }
 
-    /// The tables whose copies show what a statement leaves.
+    /// The statement's tables whose scratch copies reliably show the resulting definition.
     fn to_show<'a>(&'a self, analysis: &'a Analysis) -> impl Iterator<Item = &'a TableName> {
         use Kind as K;
         let defines = matches!(analysis.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex);
@@ -337,7 +338,7 @@ impl Rehearsal {
         for name in self.to_show(analysis) {
             match self.scratch.shown(session, name).await {
                 Ok(create) => left.push((name.clone(), create)),
-                // It has another name now.
+                // The statement has renamed the table.
                 Err(ClusterError::Server { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -345,11 +346,11 @@ impl Rehearsal {
         Ok(left)
     }
 
-    /// Has the server look up what a row change names. Nothing is run.
+    /// Checks with EXPLAIN that the tables and columns of a row change exist. Nothing is executed.
     async fn rows(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
-        /// A table, a column, or as many values as columns.
+        /// The errors for a wrong table, a wrong column, or a wrong number of values.
         const NAMES: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
-        /// Longer ones have few tables and many values.
+        /// A longer statement is not checked: it has few tables and many values.
         const LONGEST: usize = 100_000;
         if analysis.effect.kind != Kind::Dml || self.is_unsure(analysis) || analysis.source.sql.len() > LONGEST {
             return Ok(());
@@ -363,15 +364,15 @@ impl Rehearsal {
         }
     }
 
-    /// Keeps the server's refusal where it is one of the statement, and not of the scratch databases.
+    /// Records the server's error as a refusal, unless the node or the scratch setup caused it.
     async fn refused(
         &mut self,
         session: &mut Session,
         analysis: &Analysis,
         error: ClusterError,
     ) -> Result<(), ClusterError> {
-        /// Full disks, locks, privileges, limits and settings of the node; the tables of a MERGE table, which are not copied; what an
-        /// old server does not run as a prepared text.
+        /// Errors that are not the statement's fault: full disks, locks, privileges, limits and settings of the node; the
+        /// uncopied members of a MERGE table; statements that an old server cannot prepare.
         const OF_THE_NODE: [u16; 20] = [
             1021, 1030, 1041, 1044, 1114, 1142, 1143, 1168, 1205, 1213, 1227, 1290, 1295, 1317, 1370, 1410, 1419, 1666,
             1836, 1969,
@@ -394,7 +395,7 @@ impl Rehearsal {
             let reason = Reason::new(reason_code::REFUSED_BY_SERVER, text);
             self.shown.insert(analysis.index, RehearsalResult { refused: Some(reason), ..RehearsalResult::default() });
         }
-        // What the statements after it find in its tables is not what the migration would leave.
+        // The failed statement leaves its tables' copies unreliable for later statements.
         let names: Vec<TableName> =
             analysis.effect.tables.iter().chain(&analysis.mentions).map(|name| self.fold(name)).collect();
         self.lost |= names.is_empty();
@@ -402,7 +403,7 @@ impl Rehearsal {
         Ok(())
     }
 
-    /// Whether there is a routine that the server misses here: none is copied, so that none can run.
+    /// Whether the routine in a "does not exist" error really exists, or the migration creates it. Routines are never copied.
     async fn has_routine(&self, session: &mut Session, message: &str) -> Result<bool, ClusterError> {
         // `FUNCTION scratch.f does not exist`
         let named = message.split(' ').nth(1).and_then(|name| name.split_once('.'));
@@ -427,7 +428,7 @@ fn next(way: ServerChoice, message: &str) -> Option<ServerChoice> {
     let algorithm = algorithms.into_iter().find(|one| named("ALGORITHM", one.keyword()));
     let lock = [Lock::Shared, Lock::Exclusive].into_iter().find(|one| named("LOCK", one.keyword()));
     let next = ServerChoice { algorithm: algorithm.unwrap_or(way.algorithm), lock: lock.or(way.lock) };
-    // Each step asks for more, so there is an end.
+    // Only accept a more expensive choice, so that the caller's loop ends.
     (next > way).then_some(next)
 }
 
@@ -441,7 +442,7 @@ fn mentioned(analysis: &Analysis) -> impl Iterator<Item = TableName> {
     named.chain(analysis.effect.tables.iter().chain(&analysis.mentions).cloned())
 }
 
-/// Whether tables are the same after a statement that is not played.
+/// Whether this kind of statement leaves all tables unchanged, so that the rehearsal can skip it.
 fn changes_no_table(kind: Kind) -> bool {
     use Kind as K;
     matches!(
@@ -464,8 +465,8 @@ fn changes_no_table(kind: Kind) -> bool {
     )
 }
 
-/// Whether a statement works in scratch databases only, and nothing that it makes runs by itself. Accounts, plugins and files
-/// belong to the whole server.
+/// Whether a statement is safe to rehearse: it affects only scratch databases, and creates nothing that runs by itself. Accounts,
+/// plugins and files belong to the whole server.
 pub(crate) fn is_rehearsed(kind: Kind, sql: &str, dialect: Dialect) -> bool {
     use Kind as K;
     let scratch = matches!(
@@ -487,7 +488,7 @@ pub(crate) fn is_rehearsed(kind: Kind, sql: &str, dialect: Dialect) -> bool {
             | K::CreateTrigger
             | K::DropTrigger
     );
-    // ALTER TABLE has no use for the directories of a whole table (`Sql_cmd_alter_table::execute` in the server's source).
+    // ALTER TABLE ignores a table-level DIRECTORY option (`Sql_cmd_alter_table::execute` in the server's source).
     let placed = names(sql, &["DIRECTORY"]) && (kind != K::AlterTable || names(sql, &["PARTITION"]));
     scratch && !placed && has_safe_engines(sql, dialect) && !names(sql, &["CONNECTION", "TABLESPACE"])
 }

@@ -1,5 +1,4 @@
-//! Sessions in which texts of a migration are tried: nothing in them is replicated, waits or takes long, and only what reads is
-//! evaluated.
+//! Sessions for trying out a migration's SQL: unreplicated, with short timeouts, and evaluating only what has no side effects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,24 +11,24 @@ use crate::verify::SYSTEM_DATABASES;
 /// How long one statement may take; on empty tables it takes milliseconds.
 pub(crate) const LIMIT: Duration = Duration::from_secs(5);
 
-/// A session in which nothing is replicated, and that never waits for others.
+/// Opens a session with replication and binary log off, and a lock wait timeout of one second.
 pub(crate) async fn unreplicated(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = connector.session(node).await?;
     session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {ALONE}")).await?;
     Ok(session)
 }
 
-/// A session like that for what is only tried: the server itself ends what takes long.
+/// Opens an unreplicated session for trying SQL out, with a statement timeout in the server.
 pub(crate) async fn on_trial(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = unreplicated(connector, node).await?;
     still_on_trial(&mut session).await?;
     Ok(session)
 }
 
-/// After the SETs of a migration: texts are sent in UTF-8, whatever the file was written in.
+/// Resets the session to UTF-8 after a migration's SETs, because SQL is sent in UTF-8 whatever the file's encoding.
 pub(crate) const AS_SENT: &str = "SET SESSION character_set_client = utf8mb4, SESSION character_set_results = utf8mb4";
 
-/// The same again, after a SET of somebody else's.
+/// Restores the safety settings of a trial session, after a SET of the migration may have changed them.
 pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {
     let engines = ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
     let sql = format!(
@@ -40,7 +39,7 @@ pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterE
     session.query_all(&sql).await.map(drop)
 }
 
-/// Evaluates what a migration wrote, and says why not where that may do more than read: views and functions can hide it.
+/// Evaluates migration SQL if it only reads. Otherwise the inner `Err` names the side effect, which a view or function may hide.
 pub(crate) async fn evaluate(
     session: &mut Session,
     sql: &str,
@@ -53,7 +52,7 @@ pub(crate) async fn evaluate(
     }
 }
 
-/// What a text may do besides reading, on this server; `None` where it only reads.
+/// Describes the SQL's possible side effects, following the server's views and stored functions. `None` if it only reads.
 pub(crate) async fn beyond_reading_here(
     session: &mut Session,
     sql: &str,
@@ -89,13 +88,13 @@ pub(crate) async fn beyond_reading_here(
     Ok(None)
 }
 
-/// What a view is defined as; `None` for what is no view.
+/// The definition of a view; `None` if the name is no view.
 async fn view(session: &mut Session, database: &str, name: &str) -> Result<Option<String>, ClusterError> {
     let sql = "SELECT view_definition FROM information_schema.views WHERE table_schema = ? AND table_name = ?";
     session.query_with(sql, (database, name)).await?.scalar()
 }
 
-/// Whether a text calls a function that stands in a database. It may have the name of a built-in one.
+/// Whether the SQL may call a stored function. One can have the same name as a built-in function.
 async fn calls_stored_function(session: &mut Session, sql: &str, dialect: Dialect) -> Result<bool, ClusterError> {
     let tokens = tokens(sql, dialect);
     let names: BTreeSet<String> = tokens
@@ -113,7 +112,7 @@ async fn calls_stored_function(session: &mut Session, sql: &str, dialect: Dialec
     Ok(session.query(&sql).await?.first().is_some())
 }
 
-/// What a text may read, by database and name: what stands after FROM, JOIN, a comma or a parenthesis. Most of it is no table.
+/// The candidates for tables that the SQL reads: every name after FROM, JOIN, a comma or a parenthesis. Most are no tables.
 fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)> {
     let tokens = tokens(sql, dialect);
     if !tokens.iter().any(|token| token.is_word(sql, "FROM")) {
@@ -142,8 +141,8 @@ fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)>
     (1..tokens.len()).filter(begins).filter_map(table).filter(|table| !is_system(table)).collect()
 }
 
-/// Makes a setting of a migration as a run will make it: for a limited time, and texts are in UTF-8 after it. Says why not where it would
-/// do more than that, or where the server would read texts in another way.
+/// Applies a migration's SET as the run will: with a timeout, and returning to UTF-8. The inner `Err` says why it is unsafe: it
+/// has side effects, or selects a character set in which the server would misread quotes.
 pub(crate) async fn set(
     session: &mut Session,
     sql: &str,
@@ -159,7 +158,7 @@ pub(crate) async fn set(
     Ok(if apart { Ok(()) } else { Err("has the server read letters as quotes".to_owned()) })
 }
 
-/// Whether letters may hold a backslash or a quote in the character set of the session.
+/// Whether the session's character set is safe: no multi-byte character can contain the byte of a backslash or a quote.
 async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError> {
     let charset: Option<String> = session.query("SELECT @@SESSION.character_set_client").await?.scalar()?;
     Ok(charset.is_some_and(|charset| !UNSAFE_CHARSETS.contains(&charset.as_str())))
@@ -167,18 +166,18 @@ async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError
 
 pub(crate) const SQL_MODE: &str = "SELECT @@SESSION.sql_mode";
 
-/// Whether the server reads quotes and names in this session as the text was read here.
+/// Whether the session's `sql_mode` parses quotes and names as `dialect` does.
 pub(crate) async fn reads_alike(session: &mut Session, dialect: Dialect) -> Result<bool, ClusterError> {
     let mode: String = session.query(SQL_MODE).await?.scalar()?.unwrap_or_default();
     Ok(dialect.with_sql_mode(&mode) == dialect)
 }
 
-/// Keeps what a session writes on its node.
+/// Turns replication and the binary log off for a session, so that its writes stay on its node.
 pub(crate) async fn alone(session: &mut Session) -> Result<(), ClusterError> {
     session.query_all(ALONE).await.map(drop)
 }
 
-/// Two statements: each must be in force before anything is written. What follows an error is not run.
+/// Turns replication and the binary log off. Both must hold before any write; an error in either stops the rest of the query.
 const ALONE: &str = "SET SESSION wsrep_on = OFF; SET SESSION sql_log_bin = 0";
 
 /// Engines whose tables keep nothing outside of their database.
@@ -196,12 +195,12 @@ const ENGINES: &[&str] = &[
     "ROCKSDB",
     "DEFAULT",
 ];
-/// Others that may be named without a sign: `ENGINE CONNECT`.
+/// Engines that may keep data outside their database. They are recognised even without `=`, as in `ENGINE CONNECT`.
 const ELSEWHERE: &[&str] =
     &["CONNECT", "SPIDER", "FEDERATED", "FEDERATEDX", "S3", "OQGRAPH", "SPHINX", "MROONGA", "COLUMNSTORE"];
 
-/// Whether a text names no other engines than those: a scratch table of another one may stand for the same file, or for the same table
-/// on another server.
+/// Whether the SQL names only engines in [`ENGINES`]. With another one, a scratch table could share the real table's file or
+/// remote table.
 pub(crate) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
     let tokens = tokens(sql, dialect);
     tokens.iter().enumerate().all(|(at, token)| {
@@ -212,7 +211,7 @@ pub(crate) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
         let is_set = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'='));
         let Some(value) = tokens.get(at + 1 + usize::from(is_set)) else { return true };
         let engine = value.unquoted(sql, dialect).to_ascii_uppercase();
-        // Else a column has that name.
+        // Without `=`, the word may be a column named `engine`, so only known external engines are rejected.
         if is_set { ENGINES.contains(&engine.as_str()) } else { !ELSEWHERE.contains(&engine.as_str()) }
     })
 }

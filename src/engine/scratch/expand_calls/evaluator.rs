@@ -1,7 +1,7 @@
-//! The server that answers a program's questions while it is followed, and what it cannot know yet.
+//! Evaluates a stored program's queries and conditions on a server while it is expanded, and tracks what is not yet knowable.
 //!
-//! Questions are asked in transactions that can only read. Schema changes are played in scratch databases, so that `information_schema`
-//! shows them to the questions after them. Row changes are not played: whatever rests on them is unknown until the run.
+//! Queries run in read-only transactions. Schema changes are rehearsed in scratch databases, so that later queries see them in
+//! `information_schema`. Row changes are not rehearsed: whatever depends on them is unknown until the run.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +18,11 @@ use crate::sql::{Token, quote_text, replaced, tokens};
 /// How far a value can be known before the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Certainty {
-    /// The run finds the same, unless clients change it.
+    /// The run will get the same value, unless clients change it.
     Known,
-    /// It comes from the clock or from chance, so any answer is as good as another.
+    /// The value comes from the clock or from chance, so any result is as good as another.
     Volatile,
-    /// It depends on what the migration does to rows before.
+    /// The value depends on earlier row changes of the migration.
     Unknown,
 }
 
@@ -31,9 +31,9 @@ pub(super) struct Scratch {
     pub(super) copies: ScratchDatabase,
     /// The tables that stand in the scratch databases, as the migration leaves them so far.
     copied: BTreeSet<TableName>,
-    /// The migration has changed rows before. Triggers and cascades may have carried that to any table.
+    /// Whether the migration has changed rows so far. Triggers and cascades may have spread that to any table.
     pub(super) changes_rows: bool,
-    /// Tables and columns whose names stand for other values by now, in lower case.
+    /// The lower-case names of tables and columns whose contents earlier schema changes have altered.
     outdated: BTreeSet<String>,
 }
 
@@ -42,7 +42,7 @@ impl Scratch {
         Self { session, copies, copied: BTreeSet::new(), changes_rows: false, outdated: BTreeSet::new() }
     }
 
-    /// How far the answer to a text is known, apart from the variables that it reads.
+    /// How far the result of this SQL can be known before the run, apart from the variables that it reads.
     pub(super) fn certainty(&self, sql: &str, uses: &SessionUse, frame: &Frame) -> Certainty {
         let tokens = tokens(sql, frame.dialect);
         let name = |token: &Token| token.unquoted(sql, frame.dialect).to_lowercase();
@@ -57,7 +57,7 @@ impl Scratch {
         }
     }
 
-    /// Notes the tables and columns to which a schema change gives other values. Those that it adds are not there to be read.
+    /// Notes the tables and columns whose contents a schema change alters. Added ones need no note: the real server lacks them.
     pub(super) fn outdate(&mut self, tree: &Statement) {
         let mut is_whole = match &tree.body {
             Body::CreateTable(create) => create.or_replace,
@@ -99,13 +99,13 @@ impl Scratch {
         };
         if self.session.is_usable() {
             self.session.query("ROLLBACK").await?;
-            // What is made here must never reach the other nodes.
+            // The statement may have changed session settings, so make sure again that nothing replicates.
             still_on_trial(&mut self.session).await?;
         }
         answer
     }
 
-    /// The question with views in the place of `information_schema` that show the tables as the migration leaves them.
+    /// Rewrites `information_schema` references to views that show the tables as the migration has left them so far.
     async fn as_changed(&mut self, sql: &str, tokens: &[Token]) -> Result<String, NotFollowed> {
         let views = |at: usize, token: &Token| {
             let dot = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'.'));
@@ -131,7 +131,7 @@ impl Scratch {
         }))
     }
 
-    /// Makes the view that stands for one of `information_schema`; not where it does not speak of tables.
+    /// Creates the scratch view that replaces one `information_schema` table. Returns false if that does not describe tables.
     async fn view(&mut self, scratch: &str, name: &str) -> Result<bool, NotFollowed> {
         let sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = 'information_schema' AND \
                    table_name = ? ORDER BY ordinal_position";
@@ -170,8 +170,7 @@ impl Scratch {
         Ok(true)
     }
 
-    /// Plays a schema change on copies of its tables. Says whether it counts: not when the server refuses it and the program
-    /// passes over errors.
+    /// Rehearses a schema change on copies of its tables. Returns false if the server refuses it and a handler ignores the error.
     pub(super) async fn played(&mut self, sql: &str, names: &[ObjectName], frame: &Frame) -> Result<bool, NotFollowed> {
         let home = frame.database.as_deref();
         for name in names {
@@ -183,7 +182,7 @@ impl Scratch {
                 self.copied.insert(table);
             }
         }
-        // A question before has left the session in a real one.
+        // An earlier query may have left the session in a real database.
         let home = home.unwrap_or_default();
         self.copies.add(&mut self.session, home, true).await?;
         let scratch = self.copies.of(home).cloned().unwrap_or_default();
@@ -191,7 +190,7 @@ impl Scratch {
         let sql = self.copies.renamed(sql, frame.dialect);
         match self.session.one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), LIMIT).await {
             Err(ClusterError::Server { .. }) if frame.passes_errors => Ok(false),
-            // The plan says so in its place.
+            // The plan reports a refusal later, at this statement.
             Ok(_) | Err(ClusterError::Server { .. }) => Ok(true),
             Err(error) => Err(error.into()),
         }

@@ -1,7 +1,7 @@
-//! The variables of a stored program, outside of it.
+//! Emulates the local variables of a stored program, for statements that run outside it.
 //!
-//! Each has a user variable that holds its value. A statement that names some is put into a block which declares them with their own
-//! types, so the server converts and resolves them as it would in the program.
+//! Each has a user variable that holds its value. A statement that names some is put into a block which declares them with their
+//! own types, so the server converts and resolves them as it would in the program.
 
 use std::collections::BTreeMap;
 
@@ -12,18 +12,18 @@ use crate::sql::{Block, Dialect, Step, Token, find_outside, quote_name, replaced
 pub(super) struct Local {
     /// The user variable that holds its value, with `@`.
     pub(super) holder: String,
-    /// Its type as it was written.
+    /// The variable's declared SQL type.
     pub(super) kind: String,
 }
 
-/// Where a statement stands.
+/// The context of a statement inside a stored program: default database, dialect, local variables and error handler.
 #[derive(Clone)]
 pub(super) struct Frame {
     pub(super) database: Option<String>,
     pub(super) dialect: Dialect,
-    /// By name, in lower case.
+    /// The local variables in scope, by lower-case name.
     pub(super) locals: BTreeMap<String, Local>,
-    /// A handler passes over errors.
+    /// Whether a CONTINUE handler ignores errors here.
     pub(super) passes_errors: bool,
 }
 
@@ -32,12 +32,12 @@ impl Frame {
         Self { database, dialect, locals: BTreeMap::new(), passes_errors: false }
     }
 
-    /// The same, where the variables of the program are not seen.
+    /// A copy of the frame without local variables, as a prepared statement or a called procedure sees it.
     pub(super) fn without_locals(&self) -> Self {
         Self { locals: BTreeMap::new(), ..self.clone() }
     }
 
-    /// The variable that the token at this place may be.
+    /// The local variable that the token at `at` may refer to.
     fn local(&self, sql: &str, tokens: &[Token], at: usize) -> Option<(&String, &Local)> {
         let is =
             |at: Option<usize>, byte: u8| at.and_then(|at| tokens.get(at)).is_some_and(|token| token.is_punct(byte));
@@ -46,20 +46,20 @@ impl Frame {
         self.locals.get_key_value(&token.unquoted(sql, self.dialect).to_lowercase())
     }
 
-    /// The variables that a text may name.
+    /// The local variables that the SQL may refer to.
     pub(super) fn named(&self, sql: &str) -> BTreeMap<&String, &Local> {
         let tokens = if self.locals.is_empty() { Vec::new() } else { tokens(sql, self.dialect) };
         (0..tokens.len()).filter_map(|at| self.local(sql, &tokens, at)).collect()
     }
 
-    /// The text with their holders in the places of the variables.
+    /// Replaces local variables in the SQL by the user variables that hold their values.
     pub(super) fn with_holders(&self, sql: &str) -> String {
         let tokens = tokens(sql, self.dialect);
         replaced(sql, &tokens, |at, _| self.local(sql, &tokens, at).map(|(_, local)| (1, local.holder.clone())))
     }
 
-    /// Whether a row change means the same [with holders](Self::with_holders): each variable is a number or a text, and stands where
-    /// only a value can. Then it stays a statement that the plan can read, and divide.
+    /// Whether a row change means the same [with holders](Self::with_holders): each variable is a number or string, in a place
+    /// where only a value can stand. It then needs no block, so the plan can analyze it and run it in chunks.
     pub(super) fn takes_holders(&self, sql: &str) -> bool {
         const TYPES: &[&str] =
             &["BIGINT", "CHAR", "DECIMAL", "INT", "INTEGER", "SMALLINT", "TEXT", "TINYINT", "VARCHAR"];
@@ -81,7 +81,7 @@ impl Frame {
         })
     }
 
-    /// A statement as it runs outside of the program: in a block, where it needs one. `assigns`: it may set variables.
+    /// Makes a statement runnable outside its program, wrapping it in a block if needed. With `assigns`, it may set variables.
     pub(super) fn alone(&self, sql: &str, assigns: bool) -> String {
         match self.passes_errors || !self.named(sql).is_empty() {
             true => self.block(sql, assigns, self.passes_errors),
@@ -89,7 +89,7 @@ impl Frame {
         }
     }
 
-    /// A block around a statement, with the variables that it names.
+    /// Wraps a statement in BEGIN NOT ATOMIC, declaring the local variables that it uses.
     pub(super) fn block(&self, sql: &str, assigns: bool, passes_errors: bool) -> String {
         let named = self.named(sql);
         let mut block = "BEGIN NOT ATOMIC ".to_owned();
@@ -109,7 +109,7 @@ impl Frame {
 
 const PASSES_ERRORS: &str = "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; ";
 
-/// A step of a program as a statement by itself. `None` where it leaves a block around it, or has a handler.
+/// Prints a step of a program as standalone SQL. `None` if it LEAVEs an enclosing block, or has a handler.
 pub(super) fn written(step: &Step, text: &str, labels: &[&str]) -> Option<String> {
     let all = |steps: &[Step], labels: &[&str]| -> Option<String> {
         steps.iter().map(|step| written(step, text, labels).map(|sql| sql + "; ")).collect()

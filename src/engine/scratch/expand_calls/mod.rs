@@ -1,8 +1,8 @@
-//! What a migration runs that its text does not say: procedures that it calls, blocks with conditions, and texts that it prepares.
+//! Finds the statements hidden in a migration's CALLs, compound blocks and prepared statements.
 //!
-//! What holds no DDL is left to the server. The rest is gone through step by step, as a server would, to find its schema changes. Every
-//! other step goes into the plan too: the run sets each variable again in its place, and stops where a condition or a prepared text comes
-//! out otherwise than it did here. What cannot be known before the run is refused.
+//! Code without DDL is left to the server. The rest is interpreted step by step to find its schema changes. The other steps go
+//! into the plan too: the run sets each variable again, and stops if a condition or a prepared text comes out differently. What
+//! cannot be known before the run is refused.
 
 mod evaluator;
 mod frame;
@@ -27,15 +27,15 @@ use crate::sql::{self, Block, Dialect, ProgramStatement, Step, Token, program, q
 
 /// The variable into which a condition or a text is evaluated.
 const ANSWER: &str = "@galera_schema_answer";
-/// What a run says that stops at a condition. SIGNAL takes 128 characters on old servers.
+/// The error of a run in which a condition comes out differently than planned. SIGNAL allows 128 characters on old servers.
 const OTHER_ANSWER: &str =
     "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
 
 const NOT_PREPARED: &str = "Its text was not prepared in this migration.";
 
-/// Calls within calls.
+/// The deepest nesting of calls that is followed.
 const DEEPEST: usize = 16;
-/// Steps of one migration.
+/// The most steps that are interpreted for one migration.
 const MOST_STEPS: usize = 10_000;
 
 /// Finds out what the calls, blocks and prepared texts of a migration run, and notes it in the texts. A migration without
@@ -55,7 +55,7 @@ pub(crate) async fn expand_calls(
     let mut statements = Vec::new();
     let mut current = database.map(ToOwned::to_owned);
     for (number, text) in texts.iter().enumerate() {
-        // One with several databases has no calls, and leaves the same tables whichever comes first.
+        // A text for several databases has no calls, and leaves the same tables in any order of them.
         for begins in (0..text.databases.len().max(1)).map(|at| text.databases.get(at)) {
             current = begins.cloned().or(current);
             // What cannot be read is reported when the statements are analyzed.
@@ -131,7 +131,7 @@ struct SourceStatement {
 }
 
 impl SourceStatement {
-    /// Whether others run by it.
+    /// Whether the statement can run other statements: CALL, a block, PREPARE or EXECUTE.
     fn hides(&self) -> bool {
         matches!(self.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare)
     }
@@ -139,9 +139,9 @@ impl SourceStatement {
 
 /// Why a program is not followed any further.
 enum NotFollowed {
-    /// It is not known what it runs.
+    /// It is unknown which statements the program runs; the text says why.
     Unclear(String),
-    /// The node cannot be asked any more.
+    /// The connection to the node failed.
     Lost(ClusterError),
 }
 
@@ -164,24 +164,24 @@ type Followed<'a, T> = Pin<Box<dyn Future<Output = Result<T, NotFollowed>> + 'a>
 
 struct CallExpander {
     scratch: Scratch,
-    /// How many user variables hold those of programs.
+    /// The number of user variables allocated to hold local variables.
     holders: usize,
-    /// How many steps were taken.
+    /// The number of steps interpreted so far.
     taken: usize,
-    /// The user variables that are not simply known.
+    /// How certain the value of each assigned user variable is.
     uncertain: HashMap<String, Certainty>,
     /// Prepared texts by name, each with the database in which it was prepared.
     prepared: HashMap<String, (String, Option<String>)>,
     /// The CREATE statements of procedures by `database.name` in lower case, and the `sql_mode` that each runs in.
     procedures: BTreeMap<String, (String, Dialect)>,
     modes: HashMap<String, String>,
-    /// What the current statement runs, so far, and the steps since the last of these.
+    /// The statements that the current source statement has expanded to so far. `steps` holds the session steps after the last.
     runs: Vec<Run>,
     steps: Vec<(Option<String>, String)>,
 }
 
 impl CallExpander {
-    /// What the current statement runs.
+    /// Returns the expansion of the current source statement, and resets for the next one.
     fn take(&mut self, frame: &Frame) -> Vec<Run> {
         if !self.steps.is_empty() {
             self.push(None, frame);
@@ -190,13 +190,13 @@ impl CallExpander {
         std::mem::take(&mut self.runs)
     }
 
-    /// Adds a statement of the plan.
+    /// Adds a statement to the expansion, together with the session steps that precede it.
     fn push(&mut self, sql: Option<String>, frame: &Frame) {
         let steps = std::mem::take(&mut self.steps);
         self.runs.push(Run { sql, database: frame.database.clone(), steps, procedures: BTreeMap::new() });
     }
 
-    /// Adds something that only the session of the run has to know of.
+    /// Adds a session step: SQL that the run executes in its session, but that is no statement of the plan.
     fn step(&mut self, sql: String, frame: &Frame) {
         self.steps.push((frame.database.clone(), sql));
     }
@@ -209,7 +209,7 @@ impl CallExpander {
         Ok(())
     }
 
-    /// Goes through steps. Gives the label of a block that is to be left.
+    /// Interprets steps in order. Returns the label of a LEAVE that ends them early.
     fn steps<'a>(
         &'a mut self,
         steps: &'a [Step],
@@ -279,7 +279,7 @@ impl CallExpander {
         Ok(leaves.filter(|label| *label != block.label))
     }
 
-    /// Goes through a statement that may run others.
+    /// Interprets one statement, following it if it runs others.
     async fn simple(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
         self.count_step(depth)?;
         let quoted = with_quoted_target(sql, frame.dialect, |name| frame.locals.contains_key(name));
@@ -331,7 +331,7 @@ impl CallExpander {
         Ok(())
     }
 
-    /// CALL, DECLARE, PREPARE or EXECUTE.
+    /// Interprets a CALL, DECLARE, PREPARE or EXECUTE.
     async fn program_statement(
         &mut self,
         sql: &str,
@@ -369,11 +369,11 @@ impl CallExpander {
         if !using.is_empty() {
             return self.with_parameters(text, written(using), &Frame { database, ..frame.clone() });
         }
-        // It does not see the program's variables.
+        // A prepared statement cannot see the program's local variables.
         Box::pin(self.simple(text, &mut Frame { database, ..frame.without_locals() }, depth + 1)).await
     }
 
-    /// A prepared text with parameters. Only the server can put them in, so it must hold no DDL.
+    /// Handles EXECUTE .. USING. Only the server can bind the parameters, so the text must not be DDL.
     fn with_parameters(&mut self, text: &str, using: &str, frame: &Frame) -> Result<(), NotFollowed> {
         let literal = match frame.dialect.no_backslash_escapes {
             true => format!("'{}'", text.replace('\'', "''")),
@@ -386,7 +386,7 @@ impl CallExpander {
         Ok(())
     }
 
-    /// A SET or a query.
+    /// Interprets a SET, a query or a DO.
     async fn of_session(
         &mut self,
         sql: &str,
@@ -402,7 +402,7 @@ impl CallExpander {
                 return Err(NotFollowed::unclear("It gives a setting the value of one of its variables."));
             }
             self.push(Some(sql.to_owned()), frame);
-            // The plan refuses the others, such as those that would have this session replicate.
+            // Apply only settings that the plan allows. Others could, for example, make this session replicate.
             if role(tree, sql, frame.dialect) == StatementRole::Session {
                 self.assign(sql, &Frame { passes_errors: false, ..frame.clone() }).await?;
             }
@@ -414,7 +414,7 @@ impl CallExpander {
         }
         let held = frame.with_holders(sql);
         if tree.kind == Kind::Set || !matches!(role(tree, &held, frame.dialect), StatementRole::LeftOut(_)) {
-            // It calls a function that may write.
+            // The statement calls a function that may write, so it counts as a row change.
             self.forget(SessionUse::of(&held, frame.dialect).sets);
             self.scratch.changes_rows = true;
             self.push(Some(frame.block(sql, true, frame.passes_errors)), frame);
@@ -428,7 +428,7 @@ impl CallExpander {
             self.forget(SessionUse::of(sql, frame.dialect).sets);
         }
         let names: Vec<String> = frame.named(sql).into_keys().map(|name| quote_name(name)).collect();
-        // A step before it would reset ROW_COUNT().
+        // Use a block if user variables cannot stand in, or if the extra step for them would reset ROW_COUNT().
         if names.is_empty()
             || frame.passes_errors
             || !frame.takes_holders(sql)
@@ -436,7 +436,7 @@ impl CallExpander {
         {
             return self.push(Some(frame.alone(sql, false)), frame);
         }
-        // The holders get their values as the types of the variables make them.
+        // Pass the values through the declared types first, so that the user variables hold the converted values.
         self.step(frame.block(&format!("DO {}", names.join(", ")), true, false), frame);
         self.push(Some(frame.with_holders(sql)), frame);
     }
@@ -448,13 +448,13 @@ impl CallExpander {
         let is_set = crate::ddl::parse(sql, frame.dialect).kind == Kind::Set;
         if certainty != Certainty::Unknown && (is_set || !uses.sets.is_empty()) {
             match self.scratch.ask(sql, frame).await {
-                // It may name what only the migration makes.
+                // The statement may refer to an object that the migration has yet to create.
                 Err(NotFollowed::Unclear(_)) => certainty = Certainty::Unknown,
                 asked => drop(asked?),
             }
         }
         for name in uses.sets {
-            // A query without a row leaves the variable as it was.
+            // SELECT .. INTO without a row leaves the variable as it was, so it stays at least as uncertain as before.
             let before = self.uncertain.get(&name).copied().filter(|_| !is_set).unwrap_or(Certainty::Known);
             self.uncertain.insert(name, certainty.max(before));
         }
@@ -466,12 +466,12 @@ impl CallExpander {
         read.fold(self.scratch.certainty(sql, uses, frame), Certainty::max)
     }
 
-    /// These variables get values that only the run knows.
+    /// Marks user variables as unknown until the run.
     fn forget(&mut self, names: impl IntoIterator<Item = String>) {
         self.uncertain.extend(names.into_iter().map(|name| (name, Certainty::Unknown)));
     }
 
-    /// The value of an expression on which it depends what runs. The run compares `proof` of it with the same here.
+    /// Evaluates an expression that decides which statements run. Adds a step that stops the run if `proof` of it differs there.
     async fn decide(
         &mut self,
         value: &str,
@@ -504,7 +504,7 @@ impl CallExpander {
         Ok(row.get(0)?)
     }
 
-    /// Whether a condition holds. ELSE has none.
+    /// Evaluates the condition of an IF or WHILE. `None` stands for ELSE, and is true.
     async fn holds(&mut self, condition: Option<&str>, frame: &Frame) -> Result<bool, NotFollowed> {
         self.count_step(0)?;
         let Some(condition) = condition else { return Ok(true) };
@@ -512,15 +512,15 @@ impl CallExpander {
         Ok(answer.as_deref() == Some("1"))
     }
 
-    /// The text that an expression comes to.
+    /// Evaluates the expression of a PREPARE or EXECUTE IMMEDIATE to its SQL text.
     async fn text(&mut self, expression: &str, frame: &Frame) -> Result<String, NotFollowed> {
-        // The text itself may hold a password.
+        // The run compares a hash, because the text may contain a password.
         let digest = |text: &str| format!("SHA2(CONVERT({text} USING utf8mb4), 256)");
         let text = self.decide(&format!("({expression})"), digest, frame).await?;
         text.ok_or_else(|| NotFollowed::unclear("The text that it prepares is NULL."))
     }
 
-    /// A CALL, or a block.
+    /// Expands a CALL or a compound block, or leaves it to the server if it has no DDL.
     async fn call_or_block(&mut self, sql: &str, kind: Kind, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
         let whole = frame.alone(sql, true);
         let routine = self.routine(&whole, frame).await?;
@@ -546,8 +546,8 @@ impl CallExpander {
         }
     }
 
-    /// Whether something that holds no DDL is followed nevertheless: it only computes, perhaps a text for later; or its row changes may
-    /// have to run in parts.
+    /// Whether a routine without DDL is expanded anyway: it only computes, perhaps SQL for later, or its row changes may need
+    /// chunks.
     async fn is_worth_following(&mut self, routine: &Routine, frame: &Frame) -> Result<bool, NotFollowed> {
         const ROWS: &str = "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
         for (database, table) in routine.named.iter().filter(|_| routine.unbounded) {
@@ -569,7 +569,7 @@ impl CallExpander {
         }
     }
 
-    /// What a call or a block does, where it holds no DDL. Reads the procedures that it calls.
+    /// Summarises a call or block, loading the procedures that it calls. `None` if it has DDL, or a procedure cannot be read.
     async fn routine(&mut self, sql: &str, frame: &Frame) -> Result<Option<Routine>, NotFollowed> {
         let mut texts = vec![(sql.to_owned(), frame.dialect, frame.database.clone())];
         let mut seen = Vec::new();
@@ -582,7 +582,7 @@ impl CallExpander {
                 }
                 match self.procedure(&name, frame.dialect).await {
                     Ok((text, dialect, _)) => texts.push((text, dialect, name.0.clone())),
-                    // It may stand in a branch that does not run.
+                    // An unreadable procedure is no error yet: its CALL may be in a branch that does not run.
                     Err(NotFollowed::Unclear(_)) => return Ok(None),
                     Err(lost) => return Err(lost),
                 }
@@ -628,7 +628,7 @@ impl CallExpander {
             return Err(NotFollowed::unclear("The procedure was made under another sql_mode."));
         }
         let arguments: Vec<&str> = arguments.into_iter().filter_map(|argument| text_of(sql, argument)).collect();
-        // It runs in the mode in which it was made, and gives the caller's back.
+        // A procedure runs in the `sql_mode` of its creation. The caller's mode is restored afterwards.
         let callers = self.mode().await?;
         self.set_mode(&mode, frame).await?;
         let inside = Frame { database: name.0, ..frame.without_locals() };
@@ -649,7 +649,7 @@ impl CallExpander {
         Ok(())
     }
 
-    /// Runs a block, or a procedure with these arguments. They are evaluated in `caller`.
+    /// Interprets a block, or a procedure with these arguments, which are evaluated in `caller`.
     async fn program(
         &mut self,
         sql: &str,
@@ -671,7 +671,7 @@ impl CallExpander {
         self.block(&program.body, sql, &mut inside, depth + 1).await.map(|_| ())
     }
 
-    /// A new variable of a program, with its first value.
+    /// Declares a local variable: allocates the user variable that holds it, and assigns its initial value.
     async fn local(&mut self, kind: &str, value: &str, frame: &Frame) -> Result<Local, NotFollowed> {
         self.holders += 1;
         let holder = format!("@galera_schema_{}", self.holders);
@@ -680,7 +680,7 @@ impl CallExpander {
         Ok(Local { holder, kind: kind.to_owned() })
     }
 
-    /// Whether the server reads quotes in this session as the text was read here.
+    /// Fails unless this session's `sql_mode` parses quotes as `dialect` does.
     async fn reads_alike(&mut self, dialect: Dialect) -> Result<(), NotFollowed> {
         match reads_alike(&mut self.scratch.session, dialect).await? {
             true => Ok(()),
