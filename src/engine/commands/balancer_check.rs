@@ -22,21 +22,20 @@ use crate::plan::Policy;
 use crate::plan::check::{Verdict, faults_of};
 use crate::run::{Outcome, RunKind, RunState};
 
-/// How long the empty node is held: long enough for a health check or a monitor to undo a drain.
+/// How long the empty node stays drained: long enough for a health check or a monitor to undo the drain.
 const HOLD: Duration = Duration::from_secs(6);
-/// How often it is looked at meanwhile.
+/// How often the drain is checked during the hold.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// What a rehearsal showed.
+/// The result of `schema balancer check`: how long each phase of the drain took, and what clients noticed.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct DrainTest {
-    /// The node that was drained.
     pub node: String,
-    /// What each balancer said before.
+    /// Each balancer's view before the drain.
     pub before: Vec<View>,
     /// From the order to drain until every balancer had it in force, in seconds.
     pub drain_seconds: f64,
-    /// From there until no session was left, proven from both ends, in seconds.
+    /// From the drain being in force until balancers and process list showed no session, in seconds.
     pub empty_seconds: f64,
     /// How long the empty node was held, in seconds.
     pub held_seconds: f64,
@@ -54,7 +53,7 @@ pub(crate) struct DrainTest {
 }
 
 impl DrainTest {
-    /// What it showed, a sentence each.
+    /// The result as sentences for the user.
     pub(crate) fn sentences(&self) -> Vec<String> {
         let out = self.drain_seconds + self.empty_seconds + self.held_seconds + self.admit_seconds;
         let mut sentences = vec![format!(
@@ -66,7 +65,8 @@ impl DrainTest {
         sentences
     }
 
-    /// No balancer counts the clients whose idle connection was closed: they learn of it at their next statement.
+    /// Describes the errors that clients saw. No balancer counts a closed idle connection: its client fails at the next
+    /// statement.
     fn what_clients_got(&self) -> String {
         let closed = self.closed_idle + self.closed_busy;
         let cut = format!(
@@ -84,12 +84,8 @@ impl DrainTest {
     }
 }
 
-/// Drains a node, waits until it is empty, holds it a moment and puts it back. `agree` gets the node and the cluster before
-/// anything is changed.
-///
-/// # Errors
-/// When it cannot begin, or when the drain fails; the node is put back on every way out, or the error says what is
-/// left.
+/// Drains a node, keeps it empty for a moment, and puts it back. `agree` gets the node's and the cluster's name before anything
+/// changes. The node is put back after any failure too, or the error says what is left.
 pub(crate) async fn test_drain(
     node: Option<&str>,
     gone: &[String],
@@ -98,7 +94,7 @@ pub(crate) async fn test_drain(
     sink: &mut dyn Listener,
 ) -> Result<DrainTest, Failure> {
     let connector = Connector::open(settings).await?.showing(sink.recorder());
-    // What an earlier rehearsal has left is put back below.
+    // An interrupted balancer check is no obstacle: its node is put back below.
     refuse_open(&connector, settings, |open| open.kind == RunKind::BalancerCheck).await?;
     let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
     if let Some(text) = fleet.consent() {
@@ -126,7 +122,7 @@ pub(crate) async fn test_drain(
     let seen = there_and_back(&mut run, &settings.policy, seen, &mut signals).await;
     let (state, outcome, text) = match &seen {
         Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
-        // What is left is left open, so that nobody begins a run over it.
+        // The node is not back in rotation, so the run stays open and blocks other runs.
         Err(failure) if failure.code == ExitCode::Unknown => {
             (RunState::Stopped, Outcome::Unknown, failure.message.clone())
         }
@@ -177,7 +173,7 @@ async fn there_and_back(
     Ok(seen)
 }
 
-/// Drains and empties the node, and sees for a while that it stays so.
+/// Drains the node, waits until it is empty, and checks for [`HOLD`] that it stays so.
 async fn hold_empty(
     run: &mut ActiveRun<'_>,
     saved: &mut FleetSaved,
@@ -212,13 +208,13 @@ async fn hold_empty(
     Ok(())
 }
 
-/// Writes what has to be put back into the journal, for whoever has to do it if this process dies.
+/// Journals the balancer state to restore, so that another process can do it if this one dies.
 async fn write_down(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Failure> {
     let written = run.writer.write("drain", &json!({ "saved": saved })).await;
     written.map_err(|error| Failure::unobservable(error.to_string()))
 }
 
-/// A rehearsal whose process died has left its node drained, and the journal knows what was there before.
+/// Puts back the node that an interrupted balancer check left drained, using the balancer state in the journal.
 async fn put_back_what_another_left(
     fleet: &mut Fleet,
     gone: &[String],
@@ -247,7 +243,7 @@ async fn put_back_what_another_left(
         .map_err(|error| Failure::unobservable(error.to_string()))
 }
 
-/// A node may only leave while all the others can do its work.
+/// Refuses the drain unless every node is healthy, since the others must take over the drained node's work.
 async fn every_node_serves(connector: &Connector) -> Result<(), Failure> {
     let Some(fault) = glance_all(connector).await.iter().flat_map(faults_of).next() else { return Ok(()) };
     let text = format!("{} No node was drained.", fault.saw);

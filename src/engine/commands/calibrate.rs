@@ -25,14 +25,14 @@ const SHORT: u32 = 200_000;
 const LONG: u32 = 40_000;
 /// The longest that one statement may take.
 const LIMIT: Duration = Duration::from_secs(60);
-/// The tables, by their part of the name.
+/// The unqualified names of the scratch tables.
 const TABLES: [&str; 3] = ["calibration", "calibration_long", "calibration_empty"];
-/// How often everything is measured; of each the median counts, because a busy machine is slow by fits and starts.
+/// The number of measuring rounds. The median counts, because a busy machine is slow only at times.
 const ROUNDS: usize = 3;
 /// After this time no new round begins.
 const ENOUGH: Duration = Duration::from_secs(12);
 
-/// Measures and keeps what came of it in the journal. Takes 5 to 30 s and 100 MB of disk on each node for that time.
+/// Measures the nodes' DDL speed and saves it in the journal. Takes 5 to 30 s, and 100 MB of disk on each node meanwhile.
 ///
 /// # Errors
 /// When another run holds the lease (exit 3), or a scratch table cannot be made (exit 4). The tables are gone
@@ -124,7 +124,7 @@ async fn measure(connector: &Connector, database: &str, sessions: &mut Vec<Sessi
     on_all(sessions, &remove(database)).await?;
     let [short, long, empty] = TABLES.map(|table| format!("{database}.{table}"));
     let text = Timings::TEXT;
-    // Eight words, from as many as a language has.
+    // Eight pseudo-words, from a vocabulary about as large as a language's.
     let words: Vec<String> = (1..=8).map(|word| format!("SUBSTR(MD5(seq), {}, 4)", word * 4 - 3)).collect();
     for (table, rows, filler) in [(&short, SHORT, 0), (&long, LONG, 400)] {
         let create = format!(
@@ -167,7 +167,7 @@ async fn measure(connector: &Connector, database: &str, sessions: &mut Vec<Sessi
                 timings.fulltext =
                     timing(on_all(sessions, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
                 on_all(sessions, &format!("ALTER TABLE {table} DROP KEY f")).await?;
-                // With the key its hidden column goes.
+                // Rebuild to remove the hidden column that the FULLTEXT key has left.
                 on_all(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
             }
         }

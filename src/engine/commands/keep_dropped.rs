@@ -1,4 +1,5 @@
-//! What was dropped and is kept. The names and comments in the server are the only record of it.
+//! Lists and restores kept objects: dropped columns and tables that still exist under a hidden name. Their names and comments in
+//! the server are the only record.
 
 use crate::cluster::{ClusterError, Connector, quote_name};
 use crate::ddl::model::ColumnDefault;
@@ -7,10 +8,7 @@ use crate::engine::usage::{defined, first};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 
-/// Everything that is kept, the last drop first.
-///
-/// # Errors
-/// When no node can be asked.
+/// All kept columns and tables, the most recently dropped first.
 pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
     let mut session = first(connector).await?;
     let like = format!("LIKE '{}%'", KEPT_PREFIX.replace('_', "\\_"));
@@ -20,7 +18,7 @@ pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
     let columns = format!(
         "SELECT table_schema, table_name, column_name, column_comment FROM information_schema.columns WHERE column_name {like}"
     );
-    // For the columns the server opens every table: 0.4 s for 5,000 of them on 10.11.19. InnoDB says in 10 ms that there are none.
+    // Ask InnoDB first (10 ms): listing columns opens every table, which takes 0.4 s for 5,000 on 10.11.19.
     let any = format!("SELECT 1 FROM information_schema.innodb_sys_columns WHERE name {like} LIMIT 1");
     let any = match session.query(&any).await {
         Ok(rows) => !rows.is_empty(),
@@ -39,16 +37,15 @@ pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
     Ok(found)
 }
 
-/// What is to run so that something comes back.
+/// The SQL that restores a kept column or table.
 #[derive(Clone, Debug)]
 pub struct Restoring {
-    /// The statements.
     pub sql: String,
-    /// What a person should know of its data, and what does not come back by itself.
+    /// Notes for the user on the restored data, and on what is not restored automatically.
     pub notes: Vec<String>,
 }
 
-/// Finds the statement that brings something back, under its old name or another one.
+/// Builds the SQL that restores a kept column or table, under its old name or under `name`.
 ///
 /// # Errors
 /// The name is taken (exit 3), or the cluster cannot be asked (exit 4).

@@ -1,4 +1,4 @@
-//! Finds what runs have made for their own work, and no open run needs.
+//! Finds the triggers, shadow columns and helper tables that runs have left behind, and that no open run needs.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::TableName;
 use crate::verify::Leftover;
 
-/// What is left over on any node that answers, in the order in which it can be removed. Nothing while a run is open, or may be.
+/// The leftovers on all reachable nodes, in an order in which they can be dropped. Empty while a run is open, or may be.
 pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec<Leftover> {
     let on_all_nodes = async || -> BTreeSet<Leftover> {
         let seen = connector.observe_all(async |session| on_node(session, &settings.journal.database).await).await;
@@ -20,7 +20,7 @@ pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec
     if first.is_empty() || !matches!(open_run(connector, settings).await, Ok(None)) {
         return Vec::new();
     }
-    // A run may have ended in between, and another one begun.
+    // Report only what both scans found: a run may have ended in between, and another one begun.
     first.intersection(&on_all_nodes().await).cloned().collect()
 }
 
@@ -40,7 +40,7 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
         }
     }
     let mut found = Vec::new();
-    // The triggers of a copy are known by the table that they write to, also once that has the name of the original.
+    // pt-osc's triggers are recognised by the `_new` table that they write to, even after the swap has renamed it.
     let copies = tables.iter().map(|table| {
         quote_name(&table.table.strip_suffix("_old").map_or(table.table.clone(), |stem| format!("{stem}_new")))
     });
@@ -53,7 +53,7 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     for row in session.query(&sql).await?.iter() {
         found.push(Leftover::Trigger { database: row.get(0)?, name: row.get(1)? });
     }
-    // For the columns the server opens every table. InnoDB says at once that there are none.
+    // Ask InnoDB first, which answers at once: listing columns opens every table.
     let any = format!(
         "SELECT 1 FROM information_schema.innodb_sys_columns WHERE {} LIMIT 1",
         begins("name", SHADOW_COLUMN_PREFIX)
@@ -72,7 +72,7 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     Ok(found)
 }
 
-/// Whether the digits in the name of a table are those of a run in the journal.
+/// Whether the six hex digits in a table's name match the id of a run in the journal.
 async fn is_copy_of_a_run(session: &mut Session, journal: &str, table: &TableName) -> Result<bool, ClusterError> {
     let digits = table.table.rsplit('_').nth(1).unwrap_or_default();
     let sql = format!("SELECT 1 FROM {}.run WHERE RIGHT(id, 6) = ?", quote_name(journal));

@@ -22,11 +22,11 @@ use crate::run::RunKind;
 
 /// How often the journal is asked for an answer.
 const LOOK: Duration = Duration::from_millis(250);
-/// The member of a journal entry that holds a question, and the one that names its answer.
+/// The keys of a journal entry that hold a question, and the name under which its answer is stored.
 const QUESTION: &str = "question";
 const ANSWER_AT: &str = "answer_at";
 
-/// Who answers.
+/// Who is asked when a statement needs consent.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Asking {
     /// Nobody: a question is a refusal.
@@ -39,7 +39,7 @@ pub enum Asking {
 }
 
 impl Migration<'_> {
-    /// Whether somebody accepts the conditions.
+    /// Asks the question, and returns whether its conditions were accepted. A signal counts as no.
     pub(super) async fn is_accepted(
         &mut self,
         question: &Question,
@@ -81,7 +81,7 @@ impl Migration<'_> {
 
         let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
         let deadline = Instant::now() + limit;
-        // The first entry of a name stays, so an answer either comes in time or learns that it has not.
+        // At the deadline, write a "no". The first answer stored wins, so a late `schema answer` learns that it was late.
         let answer = loop {
             let is_late = Instant::now() >= deadline;
             if is_late && let Err(error) = journal.leave_message(&name, &json!({ "accepted": false })).await {
@@ -104,9 +104,8 @@ impl Migration<'_> {
     }
 }
 
-/// A question that a `migrate` waits with.
+/// A question for which a running `schema migrate` awaits an answer.
 pub struct OpenQuestion {
-    /// What it asks.
     pub question: Question,
     name: String,
     journal: Journal,
@@ -114,9 +113,6 @@ pub struct OpenQuestion {
 
 impl OpenQuestion {
     /// The question of the command that holds the lease, if it has no answer yet.
-    ///
-    /// # Errors
-    /// When the journal cannot be read.
     pub async fn find(connector: &Connector, settings: &Settings) -> Result<Option<Self>, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         if !journal.exists().await? {
@@ -136,7 +132,7 @@ impl OpenQuestion {
         Ok(is_open.then(|| Self { question, name: name.to_owned(), journal }))
     }
 
-    /// Answers it.
+    /// Stores the answer in the journal.
     ///
     /// # Errors
     /// When its time was over, or somebody else was faster (exit 3).

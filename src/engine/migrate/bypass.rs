@@ -1,5 +1,5 @@
-//! A tool may find the cluster by itself, through a unix socket or an option file. Its schema changes then run as plain TOI, unasked.
-//! The endpoint cannot prevent that. It shows in the definitions before and after the command.
+//! Detects schema changes that bypassed the endpoint, by comparing definitions before and after the command. A tool may reach a
+//! node through a unix socket or an option file; its DDL then runs as plain TOI, and the endpoint cannot prevent that.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::{Method, Plan, PlannedStatement};
 use crate::verify::{Object, ObjectKind, SchemaSnapshot, Scope};
 
-/// So many objects are named.
+/// The most objects that the error message names.
 const NAMED: usize = 5;
 
 /// The definitions on one node before a command.
@@ -22,16 +22,16 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// Reads them. `None` where that fails: the command runs all the same.
+    /// Reads the definitions on a node. `None` if that fails; the command then runs without the bypass check.
     pub async fn read(connector: &Connector, settings: &Settings, node: &Node) -> Option<Self> {
         let scope = Scope { exclude: vec![settings.journal.database.clone()], ..Scope::default() };
         let before = look(connector, node, &scope).await?;
         Some(Self { node: node.clone(), scope, before })
     }
 
-    /// The failure where objects have changed that none of these plans explains.
+    /// Returns a failure if objects have changed since the baseline that none of these plans explains.
     pub async fn check(&self, connector: &Connector, seen: &Seen, plans: &[Plan]) -> Option<Failure> {
-        // What a procedure does is not seen. And other applications may change their own databases meanwhile.
+        // Skip the check after a CALL, whose effects are unknown. Compare only the tool's databases: others may change meanwhile.
         if seen.any_call || seen.any_client && seen.databases.is_empty() {
             return None;
         }
@@ -67,7 +67,7 @@ async fn look(connector: &Connector, node: &Node, scope: &Scope) -> Option<Schem
         .ok()
 }
 
-/// Whether a statement may have changed an object. Rather yes than no.
+/// Whether a statement may have changed an object. In doubt, true.
 fn may_change(plan: &Plan, statement: &PlannedStatement, object: &Object) -> bool {
     if statement.idle {
         return false;

@@ -1,4 +1,4 @@
-//! One change that a tool has sent: it is recognised as completed, or planned, asked about and run.
+//! Handles one change that a migration tool has sent: skips it if already completed, or else plans, confirms and runs it.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::plan::{LOCK_RELEASED, Method, NO_BALANCER, Override, Plan, PlannedSta
 use crate::run::{Ending, Outcome};
 use crate::sql::{Cursor, Dialect, tokens, without_secrets};
 
-/// How long the first, short plan of a statement may ask the rows.
+/// The timeout for row checks in the first, quick plan of a statement.
 const QUICK_CHECKS: Duration = Duration::from_secs(1);
 
 impl Migration<'_> {
@@ -103,7 +103,7 @@ impl Migration<'_> {
             if question.conditions.is_empty() {
                 break planned;
             }
-            // An answer that has not helped is not asked for again.
+            // Everything was already accepted and the statement is still refused, so do not ask again.
             if question.answers().all(|answer| self.terms.accepted.contains(&answer)) {
                 return Err(refusal::of_plan(&shown, sql, session.database.as_deref()));
             }
@@ -116,10 +116,10 @@ impl Migration<'_> {
         if let Some(failure) = planner::failure(&findings) {
             return Err(failure.into());
         }
-        // That nothing is done, or a table is emptied again, implies nothing about the statements after it.
+        // A no-op or a repeated TRUNCATE says nothing about whether the statements after it have run before.
         let implies_nothing = is_harmless || plan.passes.is_empty();
         let reply = match plan.passes.is_empty() {
-            // Nothing of it concerns the other nodes.
+            // The plan has no pass, so nothing concerns the other nodes: pass the statement through.
             true => change.backend.lock().await.ask(sql).await.map_err(gone)?,
             false => self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?,
         };
@@ -132,7 +132,7 @@ impl Migration<'_> {
         Ok(reply)
     }
 
-    /// The conditions that come from the tool's session and from the configuration.
+    /// Adds the conditions that the plan does not know: a table lock that cannot be fenced, and a roll without a balancer.
     fn add_own_conditions(&self, question: &mut Question, plan: &Plan, thread: u32) {
         if let Some(why) = self.locks.unfenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
             let text = "The session has locked tables, and other writers cannot be kept out during this change.";
@@ -144,20 +144,20 @@ impl Migration<'_> {
         }
     }
 
-    /// Plans a statement with the answers that hold for it.
+    /// Plans one statement with the consents given for it. Tries a quick plan first, which suffices if the method is TOI.
     async fn plan(&mut self, session: &ToolSession, sql: &str, id: &str) -> Result<Planned, Failure> {
         let accepted = self.terms.for_all().chain(self.terms.for_one(id)).map(ToOwned::to_owned).collect();
         let texts = vec![Text::new("statement", session.script(sql))];
         let request = Request { accepted, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
         self.connector.keep_sessions();
         if let Some(carried) = self.carried.take() {
-            // Rows that take long to check are checked once, by the plan after this one.
+            // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.
             let accepted = request.accepted.iter().filter(|code| *code != ROWS_UNCHECKED).cloned().collect();
             let quick = Request { carried: Some(carried), accepted, check_timeout: QUICK_CHECKS, ..request.clone() };
             let mut planned = planner::plan(self.connector, self.settings, &quick).await?;
             (planned.plan.accepted, planned.plan.check_timeout) =
                 (request.accepted.clone(), Some(request.check_timeout));
-            // Any other method rests on how much the clients write, which takes a longer look.
+            // Methods other than TOI depend on the clients' write load, which only the full plan measures.
             if is_brief(&planned.plan) {
                 self.carried = Some(carried);
                 return Ok(planned);
@@ -165,7 +165,7 @@ impl Migration<'_> {
         }
         let planned = planner::plan(self.connector, self.settings, &request).await?;
         self.carried = planned.plan.rates.filter(|_| is_brief(&planned.plan)).map(|rates| Carried { rates });
-        // The stall is the last resort: a roll may have become possible since it was accepted.
+        // Force TOI only as the last resort: a roll may have become possible since the stall was accepted.
         let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);
         if may_stall && planned.plan.refused().next().is_some() {
             return planner::plan(self.connector, self.settings, &Request { wanted: Override::Toi, ..request }).await;
@@ -173,8 +173,8 @@ impl Migration<'_> {
         Ok(planned)
     }
 
-    /// Changes many rows as `schema apply` does: in parts that clients do not notice, or in one transaction that is tried again
-    /// when it loses against them. What cannot be run so runs as the client sent it.
+    /// Runs a large row change as `schema apply` does: in chunks, or in one transaction that is retried on conflicts. A statement
+    /// that cannot run this way is passed through in the client's session.
     async fn change_rows(
         &mut self,
         change: &Change,
@@ -183,7 +183,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        // Nothing was written in its transaction; it may have read.
+        // Committing the client's transaction is harmless here: it has at most read.
         let session = match begin(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
@@ -221,8 +221,7 @@ impl Migration<'_> {
         Ok(backend.changed(left.changed, left.matched, id))
     }
 
-    /// Runs a CALL in the client's session. One that only changes rows, and not too many, is tried again when it loses against
-    /// clients.
+    /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
     async fn call(&mut self, change: &Change, session: &ToolSession) -> Result<Reply, ClientError> {
         let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
@@ -251,7 +250,7 @@ impl Migration<'_> {
         let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
         let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
         let client = ClientSession::new(&endpoint.node().name, change.backend.clone());
-        // The client's own session runs the others, and its server says what it may.
+        // Check the client's privileges for what our account will run. For the rest, the server checks the client's own session.
         let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
         if by_the_run && !change.of_rows {
             ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan)?;
@@ -306,8 +305,8 @@ impl Migration<'_> {
     }
 }
 
-/// Reads the session of a change, and commits its transaction as the statement would. The server's error where it cannot read the
-/// statement, which leaves the transaction as it is, or where the commit fails.
+/// Reads the client's session settings, and commits its open transaction as the DDL would. The inner `Err` is the server's reply
+/// if the commit fails, or if the statement does not parse; the transaction then stays open.
 pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
     let mut backend = change.backend.lock().await;
     let session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
@@ -325,14 +324,14 @@ fn is_brief(plan: &Plan) -> bool {
     plan.statements.iter().all(|statement| statement.idle || statement.method == Method::Toi)
 }
 
-/// An earlier command has completed this very statement, and ended before the tool could note it.
+/// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.
 fn done_before(sink: &mut dyn Listener) -> Reply {
     let text = "An earlier command has completed this statement, and did not come to its end. It is not run again.";
     report_without_run(Event::Hint { node: None, text: text.to_owned() }, sink);
     Reply::done()
 }
 
-/// Whether a statement leaves the schema as it is where it has run before, and whatever came after it.
+/// Whether running the statement again leaves the schema unchanged, whatever followed it: TRUNCATE, CREATE .. IF NOT EXISTS.
 pub(super) fn is_harmless(sql: &str, dialect: Dialect) -> bool {
     let kind = crate::ddl::parse(sql, dialect).kind;
     let only_once = Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();

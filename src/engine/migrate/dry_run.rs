@@ -19,14 +19,14 @@ use crate::plan::{DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL, second
 use crate::report::run::one_line;
 use crate::sql::without_secrets;
 
-/// So many row changes of the same tables in a row are planned. More are a loop over rows, and tell the plan nothing new.
+/// The most consecutive row changes of the same tables that are planned. More are a loop over rows, and add nothing.
 const ALIKE: usize = 20;
 
-/// A statement that the tool has sent, and the throwaway server has taken.
+/// A statement that the tool has sent and the throwaway server has accepted.
 struct Sent {
     sql: String,
     session: ToolSession,
-    /// Its name in an answer. A row change has none: it is never asked about.
+    /// The statement's id in `--accept CODE@ID`. Row changes have none, because they never need consent.
     id: Option<String>,
     /// For a schema change: how many rows the tool had written to each table by then.
     written: BTreeMap<String, u64>,
@@ -52,11 +52,11 @@ pub struct DryRun<'a> {
 pub struct Forecast {
     /// The schema changes and backfills in their order: method, time and statement.
     pub lines: Vec<String>,
-    /// The time of all of them, in seconds.
+    /// The estimated total time, in seconds.
     pub seconds: f64,
-    /// What somebody has to accept.
+    /// The statements that need consent, with their conditions.
     pub questions: Vec<Question>,
-    /// The statements that no answer lets run, and why.
+    /// The statements that are refused whatever is accepted, each with the reason.
     pub refused: Vec<(String, String)>,
     /// Why the cluster is not ready.
     pub not_ready: Option<Failure>,
@@ -66,9 +66,6 @@ pub struct Forecast {
 
 impl<'a> DryRun<'a> {
     /// Starts the throwaway server.
-    ///
-    /// # Errors
-    /// When its packages are missing, or the node cannot be asked.
     pub async fn start(connector: &'a Connector, settings: &'a Settings, node: &Node) -> Result<Self, Failure> {
         let server = ThrowawayServer::start(connector, node).await?;
         Ok(Self {
@@ -88,10 +85,7 @@ impl<'a> DryRun<'a> {
         self.server.target()
     }
 
-    /// Tells the endpoint what earlier commands of this title have completed.
-    ///
-    /// # Errors
-    /// When the journal or the tables cannot be read.
+    /// Tells the endpoint which statements earlier commands with this title have completed, so that it can skip them.
     pub async fn recall(&self, title: &str, endpoint: &Endpoint) -> Result<(), Failure> {
         let history = History::read(self.connector, self.settings, title, "").await?;
         endpoint.replay().load(history.completed);
@@ -198,7 +192,7 @@ fn text_name(number: usize) -> String {
     format!("statement {}", number + 1)
 }
 
-/// One text for each statement, with what changes the session since the one before it.
+/// One planner input for each statement, preceded by the USE and SETs that changed since the previous one.
 fn texts(sent: &[Sent]) -> Vec<Text> {
     let first = ToolSession::default();
     let before = std::iter::once(&first).chain(sent.iter().map(|sent| &sent.session));
@@ -211,7 +205,7 @@ fn texts(sent: &[Sent]) -> Vec<Text> {
 }
 
 impl Forecast {
-    /// Adds a statement of the tool, for which these stand in the plan.
+    /// Adds one statement of the tool to the forecast. `statements` are the planned statements that implement it.
     fn add(
         &mut self,
         sent: &Sent,
@@ -226,7 +220,7 @@ impl Forecast {
         let mut methods: Vec<&str> = statements.iter().map(|one| one.method.name()).collect();
         methods.dedup();
         let Some(id) = &sent.id else {
-            // Whatever a plan has against a row change, the endpoint lets it pass.
+            // A row change is never refused or asked about: the endpoint lets it pass. Only large ones are listed.
             if statements
                 .iter()
                 .any(|one| one.method == Method::Rows && one.rows.as_ref().is_some_and(|rows| rows.large))
@@ -238,7 +232,7 @@ impl Forecast {
         let mut method = methods.join("+");
         match Question::of(id, &sent.sql, plan, statements.iter().copied()) {
             Some(mut question) => {
-                // The real run plans each statement alone, when the table that an earlier one has made is there.
+                // The real run plans each statement alone, so it also asks about data loss in tables that this migration created.
                 let of_own = statements.iter().filter(|one| one.destroys.is_empty() && one.keeps.is_empty());
                 for loss in
                     of_own.filter_map(|one| losses.get(&one.index)).flatten().filter(|_| !plan.accepts(DATA_LOSS))
@@ -265,7 +259,7 @@ impl Forecast {
     }
 }
 
-/// The rows that the tool has written to the table of a statement, where the plan has chosen TOI for a much smaller one.
+/// The number of rows that the tool wrote to the statement's table, if the plan chose TOI assuming far fewer.
 fn unweighed_rows(statement: &PlannedStatement, written: &BTreeMap<String, u64>) -> Option<u64> {
     /// Fewer rows add little to what any statement takes.
     const MANY: u64 = 1_000;

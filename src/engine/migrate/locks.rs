@@ -1,5 +1,5 @@
-//! LOCK TABLES of a migration tool. The lock itself is given back while a schema change runs, which would wait for it. So from LOCK to
-//! UNLOCK a fence keeps other writers out of the tables, on every node.
+//! LOCK TABLES of a migration tool. The real lock is released during a schema change, which would otherwise wait for it. So from
+//! LOCK to UNLOCK, a fence (triggers that reject writes) keeps other writers out of the tables on every node.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::plan::facts::TableName;
 #[derive(Default)]
 pub(super) struct TableLocks {
     fence: Fence,
-    /// By the thread of the session.
+    /// The watches (fence triggers) on the locked tables, by the thread id of the locking session.
     held: BTreeMap<u32, Vec<Watch>>,
     /// Why writers are not kept out, by the thread of the session.
     failed: BTreeMap<u32, String>,
@@ -53,7 +53,7 @@ impl TableLocks {
             let is_fenced = self.is_held(&watch);
             if !is_fenced {
                 let (observer, table) = (nodes.writer_observer().await?, &watch.table);
-                // A dump locks each table that it has just made.
+                // Skip missing and empty tables: a dump locks each table that it has just created.
                 if observer.query_with(IS_TABLE, (&table.database, &table.table)).await?.is_empty()
                     || observer.query(&format!("SELECT 1 FROM {} LIMIT 1", table.quoted())).await?.is_empty()
                 {
@@ -70,7 +70,7 @@ impl TableLocks {
             for node in (0..nodes.len()).filter(|_| !is_fenced) {
                 for trigger in &watch.triggers {
                     match triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {
-                        // No client writes there.
+                        // A read-only node needs no fence.
                         Err(error) if error.is_read_only() => {}
                         made => made?,
                     }
@@ -108,14 +108,14 @@ impl TableLocks {
         nodes.leave().await;
     }
 
-    /// Ends all locks.
+    /// Removes the fences of all sessions.
     pub(super) async fn unlock_all(&mut self, connector: &Connector) {
         while let Some(thread) = self.held.keys().next().copied() {
             self.unlock(connector, thread).await;
         }
     }
 
-    /// Why other writers are not kept out of what a session has locked.
+    /// Why the tables that this session has locked could not be fenced, if so.
     pub(super) fn unfenced(&self, thread: u32) -> Option<&str> {
         self.failed.get(&thread).map(String::as_str)
     }

@@ -46,49 +46,50 @@ use crate::plan::{Plan, Strategy};
 use crate::report::track::Board;
 use crate::run::{Outcome, RunKind, RunState};
 
-/// How often is looked whether the lease is free.
+/// The interval for polling whether the lease is free.
 const LOOK: Duration = Duration::from_millis(500);
-/// How long a service keeps the lease after a change. The next one of the same migration comes sooner.
+/// How long a service keeps the lease after a change, so that the migration's next change need not take it again.
 const LINGER: Duration = Duration::from_secs(1);
 /// The title of a service's runs.
 const SERVICE: &str = "service";
 
-/// The work for one command, or for a service.
+/// The state of `schema migrate`, for one tool command or for a long-running service.
 pub struct Migration<'a> {
     connector: &'a Connector,
     settings: &'a Settings,
     terms: Terms,
     asking: Asking,
-    /// What earlier commands are found by. `None` for a service, which holds the lease only while changes come.
+    /// The title by which earlier runs of this command are found. `None` for a service, which holds the lease only during
+    /// changes.
     title: Option<String>,
     command: Option<Command>,
     /// The plans of earlier commands whose statements may come again.
     earlier: Vec<Plan>,
-    /// The databases in which somebody has cleaned up after them, until the journal has it.
+    /// The databases in which earlier commands' changes were undone by hand. Held here until that is journalled.
     cleaned: Vec<String>,
     locks: TableLocks,
-    /// What the plan of the last statement has found out for the next one.
+    /// Facts from planning the last statement that the next plan can reuse.
     carried: Option<Carried>,
     /// Why the last change was refused.
     refusal: Option<Failure>,
-    /// Why nothing more is changed.
+    /// Set when a run has stopped half-way: the reason for refusing all further changes.
     halted: Option<String>,
 }
 
-/// The run that holds the lease: a command, or one stretch of a service.
+/// The run that holds the lease: one tool command, or one burst of changes in a service.
 struct Command {
     writer: JournalWriter,
-    /// The same run, for the messages of its beginning and its end.
+    /// The run's status, for the notifications of its start and end.
     board: Board,
-    /// The plans that it has completed.
+    /// The plans that this command has completed.
     plans: Vec<Plan>,
-    /// Those that it has begun, and not completed.
+    /// The plans that this command has begun but not completed.
     failed: Vec<Plan>,
     /// By default database: how many plans were complete when the tool last wrote to its version table.
     noted: BTreeMap<String, usize>,
-    /// The default databases in which it has changed something, or tried to.
+    /// The default databases in which this command has changed something, or tried to.
     databases: BTreeSet<String>,
-    /// The writes without a digest that the journal has since the last plan. Once more they would say nothing new.
+    /// Writes without a digest that were journalled since the last plan. Repeats of them are not journalled again.
     known_writes: Vec<Write>,
     questions: usize,
     /// The session that sent the last change, and when it got its answer.
@@ -106,24 +107,21 @@ impl Command {
 /// What a person must know when a command has ended.
 #[derive(Debug, Default)]
 pub struct Ended {
-    /// The refusal that it has failed at.
+    /// The refusal that made the command fail.
     pub refusal: Option<Failure>,
-    /// Everything else, a sentence each.
+    /// Other notes for the user, one sentence each.
     pub notes: Vec<String>,
 }
 
-/// The node that the tool's sessions are with: it is in service, and has applied all that the cluster has committed. It is the
-/// `writer`, if that can be had.
-///
-/// # Errors
-/// When there is none (exit 4).
+/// Chooses the node for the tool's sessions: one that is in service and has applied all that the cluster has committed,
+/// preferably `writer`. Fails with exit 4 if there is none.
 pub(crate) async fn choose_node(connector: &Connector, writer: Option<&str>) -> Result<Node, Failure> {
     let mut failure = Failure::unobservable("No node is in service for the command.");
     let mut nodes: Vec<&Node> = connector.nodes().iter().collect();
     nodes.sort_by_key(|node| Some(node.name.as_str()) != writer);
     for node in nodes {
         if let Address::Unix(_) = node.address {
-            // The server would take each client of the endpoint for the user that runs this program.
+            // Over a unix socket, the server would take every client of the endpoint for the OS user that runs this program.
             failure =
                 failure.hint(format!("{} has the address of a unix socket. Give it a host and a port.", node.name));
             continue;
@@ -148,7 +146,7 @@ pub(crate) async fn choose_node(connector: &Connector, writer: Option<&str>) -> 
 }
 
 impl<'a> Migration<'a> {
-    /// For the command of that title, or without one for a service.
+    /// `title` identifies the tool's command; `None` makes a service.
     pub fn new(
         connector: &'a Connector,
         settings: &'a Settings,
@@ -160,7 +158,7 @@ impl<'a> Migration<'a> {
         Self { connector, settings, terms, asking, title, command, earlier, cleaned, locks, carried, refusal, halted }
     }
 
-    /// Takes the lease, and waits for it for so long. A run that an earlier command left half-way is finished first.
+    /// Takes the lease, waiting up to `wait` for it. A run that an earlier command left half-way is finished first.
     ///
     /// # Errors
     /// When somebody else holds the lease, or has left something open (exit 3).
@@ -217,10 +215,7 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
-    /// Sees that a service may begin. A run that an earlier one left half-way is finished first.
-    ///
-    /// # Errors
-    /// As [`Migration::begin`].
+    /// Checks that no open run prevents a service from starting. A run that an earlier `migrate` left half-way is finished first.
     pub async fn may_serve(&self, sink: &mut dyn Listener, signals: &mut Signals) -> Result<(), Failure> {
         let found = JournalWriter::find_run(self.connector, self.settings, RunKind::Apply).await?;
         if let Some(found) = found.filter(|found| found.run.plan.get(WITHIN).is_some()) {
@@ -229,10 +224,7 @@ impl<'a> Migration<'a> {
         super::may_begin(self.connector, self.settings).await
     }
 
-    /// Tells the endpoint what earlier commands have completed.
-    ///
-    /// # Errors
-    /// When the journal or the tables cannot be read.
+    /// Tells the endpoint which statements earlier commands have completed, so that it can skip them.
     pub async fn recall(&mut self, endpoint: &Endpoint) -> Result<(), Failure> {
         let own = self.command.as_ref().map_or("", |command| command.writer.run());
         let history =
@@ -250,7 +242,7 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Does what a client asks for. Where that ends a stretch of a service, returns how.
+    /// Handles one request from the endpoint. Returns `Some` if a refusal made a service release the lease.
     pub async fn serve(
         &mut self,
         request: Request,
@@ -281,7 +273,7 @@ impl<'a> Migration<'a> {
         let reply = self.change(&change, endpoint, sink, signals).await;
         let thread = change.backend.lock().await.thread();
         self.command.iter_mut().for_each(|command| command.last_change = (thread, Instant::now()));
-        // The client of a service may start again at once, and must find the record then.
+        // Journal the refusal before replying: a service's client may restart at once, and must find the record.
         let mut ended = None;
         if self.title.is_none() && self.refusal.is_some() {
             let mut stretch = self.release(1, endpoint, sink, signals).await;
@@ -292,7 +284,7 @@ impl<'a> Migration<'a> {
         ended
     }
 
-    /// Ends once the lease is lost, and says to whom.
+    /// Resolves when the lease is lost, with a message that names the new holder.
     pub fn lost(&self) -> impl Future<Output = String> + use<> {
         let lost = self.command.as_ref().map(|command| command.writer.lost());
         async move {
@@ -303,7 +295,7 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Ends when a service holds the lease and has nothing more to change.
+    /// Resolves when a service has held the lease for `LINGER` without a change.
     pub fn is_idle(&self) -> impl Future<Output = ()> + use<> {
         let since = self.command.as_ref().filter(|_| self.title.is_none()).map(|command| command.last_change.1);
         async move {
@@ -319,12 +311,12 @@ impl<'a> Migration<'a> {
         self.command.iter().flat_map(|command| command.plans.iter().chain(&command.failed)).cloned().collect()
     }
 
-    /// Lets writers into the tables that clients have locked.
+    /// Removes the fences on all tables that clients have locked.
     pub async fn unlock_all(&mut self) {
         self.locks.unlock_all(self.connector).await;
     }
 
-    /// Gives the lease back after a command has ended with this code. One that has failed leaves a record for the next start.
+    /// Releases the lease after the tool has exited. After a failure, records what was completed for the next start.
     pub async fn release(
         &mut self,
         exit_code: i32,
@@ -350,7 +342,7 @@ impl<'a> Migration<'a> {
             goes_on: self.title.is_none() && endpoint.sessions().contains(&command.last_change.0.into()),
             ..Summary::default()
         };
-        // A run that is half-way will change more.
+        // After a failure, fingerprint the changed objects. Not if a run stopped half-way, since it will change them further.
         for database in command.databases.iter().filter(|_| exit_code != 0 && self.halted.is_none()) {
             let plans: Vec<&Plan> =
                 self.earlier.iter().chain(&command.plans).filter(|plan| home(plan) == database).collect();
@@ -370,7 +362,7 @@ impl<'a> Migration<'a> {
         self.end(failure.code.number().into(), Summary::default()).await;
     }
 
-    /// Ends the command's run. Why that could not be written down, where it could not.
+    /// Ends the command's run in the journal. Returns the error if that could not be written.
     async fn end(&mut self, exit_code: i32, summary: Summary) -> Option<String> {
         self.connector.close_kept_sessions().await;
         self.carried = None;
@@ -379,7 +371,7 @@ impl<'a> Migration<'a> {
             0 => (RunState::Done, None),
             code => (RunState::Failed, Some(format!("The command ended with exit code {code}."))),
         };
-        // What is half-way is a run of its own, and open. The next command finishes it.
+        // A change that stopped half-way is an open run of its own, which the next command finishes.
         let halted = self.halted.take();
         let outcome = if halted.is_some() { "resumable".to_owned() } else { state.to_string() };
         let text = text.into_iter().chain(halted).collect::<Vec<_>>().join(" ");
@@ -389,7 +381,7 @@ impl<'a> Migration<'a> {
         writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string())
     }
 
-    /// Rows that the tool wrote are there to stay.
+    /// Journals the row changes that the tool has committed, so that a restart knows of them.
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
         let Some(command) = &mut self.command else {
             return writes.iter().for_each(|write| endpoint.replay().note_unrecorded(write));
@@ -419,7 +411,7 @@ impl<'a> Migration<'a> {
     }
 }
 
-/// Finishes what a command that was cut off has left.
+/// Resumes the run that an interrupted `migrate` command has left open.
 async fn finish(
     connector: &Connector,
     settings: &Settings,

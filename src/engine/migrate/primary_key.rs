@@ -1,5 +1,5 @@
-//! Galera cannot replicate a table without a primary key safely. A tool that drops the key in one statement and adds the new one in
-//! another may stop between the two. The old key is then put back, and the next start drops it again.
+//! Galera cannot replicate a table without a primary key safely. A tool that drops the key in one statement and adds the new one
+//! in another may stop between the two. The old key is then put back, and the next start drops it again.
 
 use super::Migration;
 use super::record::home;
@@ -26,7 +26,7 @@ fn drops_key(plan: &Plan) -> Option<&PlannedStatement> {
 }
 
 impl Migration<'_> {
-    /// Rolls back each DROP PRIMARY KEY of this command whose table still has none. Returns what a person must know of it.
+    /// Rolls back each DROP PRIMARY KEY of this command whose table still has no key. Returns notes for the user.
     pub(super) async fn restore_keys(
         &mut self,
         endpoint: &Endpoint,
@@ -55,7 +55,7 @@ impl Migration<'_> {
         said
     }
 
-    /// True also for a table that is gone, or cannot be seen: nothing is to be done about it.
+    /// Whether the table has a primary key. True also if it is gone or unreadable, since nothing can be restored then.
     async fn has_key(&self, endpoint: &Endpoint, table: &TableName) -> bool {
         let names = [table.clone()];
         let seen =
@@ -75,7 +75,7 @@ impl Migration<'_> {
             return Err(Failure::refused("The statement that dropped it cannot be rolled back."));
         };
         let database = Some(home(dropped).to_owned()).filter(|name| !name.is_empty());
-        // Whoever has accepted the statement has accepted its rollback, as in any run.
+        // Consent to the statement covers its rollback, as in any run.
         let wanted = if dropped.accepts(WRITE_STALL) { dropped.wanted } else { self.terms.wanted };
         let request = Request {
             wanted,

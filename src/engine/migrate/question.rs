@@ -8,14 +8,13 @@ use crate::reason_code;
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
 
-/// What the user allows the tool's statements.
+/// The consents and the method that the user has given for the tool's statements.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
     /// `CODE` for every statement, `CODE@ID` for one.
     pub accepted: Vec<String>,
-    /// `--method`.
     pub wanted: Override,
-    /// The command line up to its `--`, and from there on. It has no secrets.
+    /// The command line before and from its `--`, without secrets. Used to print the command for a restart.
     pub command_line: (String, String),
 }
 
@@ -44,7 +43,7 @@ impl Terms {
     }
 }
 
-/// Names a statement in an answer. It is the same at every start.
+/// The statement's id for `--accept CODE@ID`: a hash of its text and database, so it is the same at every start.
 pub(super) fn statement_id(database: &str, sql: &str, dialect: Dialect) -> String {
     digest(sql, dialect, database.as_bytes())[..8].to_owned()
 }
@@ -52,7 +51,6 @@ pub(super) fn statement_id(database: &str, sql: &str, dialect: Dialect) -> Strin
 /// A statement that runs once its conditions are accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
-    /// The statement's name in an answer.
     pub id: String,
     /// The beginning of the statement.
     pub statement: String,
@@ -61,8 +59,8 @@ pub struct Question {
 }
 
 impl Question {
-    /// The question about the statements that stand for `sql` in a plan. `None` where one of them is refused and no answer would let
-    /// it run. It has no conditions where nothing is to be asked.
+    /// Builds the question for the planned statements that implement `sql`. It has no conditions if no consent is needed. `None`
+    /// if one of them is refused whatever is accepted.
     pub(super) fn of<'a>(
         id: &str,
         sql: &str,
@@ -105,7 +103,7 @@ impl Question {
         }
     }
 
-    /// What accepts it, as values of `--accept`.
+    /// The `CODE@ID` values of `--accept` that answer this question.
     pub(super) fn answers(&self) -> impl Iterator<Item = String> {
         self.conditions.iter().map(|(code, _)| format!("{code}@{}", self.id))
     }

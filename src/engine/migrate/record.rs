@@ -1,7 +1,7 @@
-//! What the journal keeps of a command, and what the next command of that title makes of it.
+//! What the journal records of a `migrate` command, so that a restart with the same title can skip completed statements.
 //!
-//! Each schema change is a run of its own. Row changes are entries of the command's run. The record is kept for each default
-//! database, until a command that has changed something there ends well.
+//! Each schema change is a run of its own. Row changes are entries of the command's run. The record counts for each default
+//! database, until a command that has changed something there succeeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,29 +19,29 @@ use crate::plan::Plan;
 use crate::run::{RunKind, RunState};
 use crate::sql::tokens;
 
-/// How many earlier commands are looked at.
+/// The most earlier commands that are read from the journal.
 const EARLIER: u32 = 50;
-/// A command that a signal ended has an exit code from here on.
+/// Exit codes from this value up mean that a signal ended the command.
 const SIGNAL: i32 = 128;
 
-/// An entry of a command's run.
+/// A journal entry of a `migrate` command's run: the tool's writes, a refusal, or a cleanup.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Entry {
     /// How many runs the command had completed by then.
     pub(super) done: usize,
-    /// The tool has committed these. Format 2 has no list: there, every entry says that the tool has written something.
+    /// The writes that the tool has committed. Format 2 has no list: there, every entry means that the tool wrote something.
     pub(super) writes: Option<Vec<Write>>,
-    /// The tool had yet to send the last statement of earlier commands again. So these writes are its bookkeeping.
+    /// The tool had not yet resent the last statement of earlier commands, so these writes are only its bookkeeping.
     pub(super) is_behind: bool,
     /// A change was refused.
     pub(super) refused: bool,
-    /// In these databases somebody has cleaned up after earlier commands.
+    /// The databases in which earlier commands' changes were undone by hand, so that their record no longer counts.
     pub(super) cleaned: Vec<String>,
-    /// Format 2: in all of them.
+    /// Format 2 only: the changes were undone in all databases.
     #[serde(skip_serializing)]
     pub(super) anew: bool,
-    /// Format 2 has this in every entry.
+    /// Format 2 only. It is in every entry there, and so identifies the format.
     #[serde(skip_serializing)]
     pub(super) owed: Option<usize>,
 }
@@ -50,24 +50,24 @@ pub(super) struct Entry {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Summary {
-    /// `None` where its process was killed.
+    /// `None` if the process was killed.
     pub(super) exit_code: Option<i32>,
     pub(super) text: String,
-    /// The default databases in which it has changed something. Unknown for a killed command, and in format 2.
+    /// The default databases in which the command changed something. Unknown for a killed command, and in format 2.
     pub(super) databases: Option<BTreeSet<String>>,
-    /// It is one stretch of a service, whose client may go on with the same migration.
+    /// The run belongs to a service whose client is still connected, and may go on with the same migration.
     pub(super) goes_on: bool,
-    /// What the completed statements have left, by default database, as a node showed it at the end.
+    /// By default database: the fingerprints of the changed objects when the command ended.
     pub(super) left_by_database: BTreeMap<String, Left>,
 }
 
-/// One earlier command.
+/// What the journal holds of one earlier `migrate` command.
 struct Earlier {
     summary: Summary,
     /// The completed runs, and whether `resume` has finished each.
     runs: Vec<(Plan, bool)>,
     entries: Vec<Entry>,
-    /// When it last did something, in UTC.
+    /// The time of the command's last activity, in UTC.
     until: String,
 }
 
@@ -95,16 +95,16 @@ impl Earlier {
         self.runs.iter().map(|(plan, _)| home(plan)).chain(written).chain(known).map(ToOwned::to_owned).collect()
     }
 
-    /// The place of the refusal that the command has ended at. What the tool wrote after it is no progress: it gives its lock back.
+    /// The index of the refusal that ended the command. Later writes are no progress: the tool only releases its lock.
     fn final_refusal(&self) -> Option<usize> {
         let of_the_tool = self.runs.iter().filter(|(plan, _)| !plan.rolls_back).count();
         self.entries.iter().position(|entry| entry.refused && entry.done >= of_the_tool)
     }
 
-    /// Appends what it has completed in a database.
+    /// Appends the statements and writes that this command completed in a database, in their order.
     fn append(&self, database: &str, completed: &mut Vec<Completed>) {
         let (own_from, refusal) = (completed.len(), self.final_refusal());
-        // Whoever sends rows again after an error of their own means it.
+        // If the tool failed by itself, row changes that it sends again are meant to run again.
         let ended_by_itself =
             refusal.is_none() && self.summary.exit_code.is_some_and(|code| code != 0 && code < SIGNAL);
         let mut runs = self.runs.iter();
@@ -127,14 +127,14 @@ impl Earlier {
             }
         }
         append_runs(usize::MAX, completed);
-        // The tool may have taken back what it wrote, such as a flag for maintenance.
+        // After the refusal the tool may have undone earlier writes, such as a maintenance flag. Those must run again.
         let after_refusal =
             self.entries.iter().skip(refusal.unwrap_or(usize::MAX)).flat_map(|entry| entry.writes.iter().flatten());
         after_refusal.for_each(|write| run_again(completed, &write.tables));
     }
 }
 
-/// Appends the statement of a completed run. `is_meant_again`: a row change or a TRUNCATE runs again where it is sent again.
+/// Appends the statement of a completed run. With `is_meant_again`, a row change or TRUNCATE is not skipped when resent.
 fn append_run(plan: &Plan, is_meant_again: bool, completed: &mut Vec<Completed>) {
     let Some(last) = plan.statements.last() else { return };
     let sql = plan.sent.as_ref().unwrap_or(&last.source.sql);
@@ -144,7 +144,7 @@ fn append_run(plan: &Plan, is_meant_again: bool, completed: &mut Vec<Completed>)
         return;
     }
     let of_rows = last.rows.is_some();
-    // Whoever deletes in batches wants to know how many rows went.
+    // A statement with LIMIT always runs again: a tool that deletes in batches needs the real row count.
     let is_batch = of_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
     let runs_again = is_batch || is_meant_again && (of_rows || last.effect.kind == Kind::TruncateTable);
     completed.push(Completed { digest: digest.filter(|_| !runs_again), ..Completed::default() });
@@ -154,9 +154,9 @@ fn append_run(plan: &Plan, is_meant_again: bool, completed: &mut Vec<Completed>)
 #[derive(Default)]
 pub(super) struct History {
     pub(super) completed: BTreeMap<String, Vec<Completed>>,
-    /// Their plans, oldest first.
+    /// The completed plans of those commands, oldest first.
     pub(super) plans: Vec<Plan>,
-    /// The databases in which somebody has cleaned up since: there, everything runs again.
+    /// The databases in which the changes were undone since. There, every statement runs again.
     pub(super) cleaned: Vec<String>,
 }
 
@@ -189,7 +189,7 @@ impl History {
             commands.iter().for_each(|command| command.append(&database, &mut completed));
             let written: BTreeSet<&String> =
                 completed.iter().flat_map(|one| &one.write).flat_map(|write| &write.tables).collect();
-            // A restore leaves the same definitions, without the rows.
+            // Writes to tables created since must run again: a restore leaves the same definitions, without the rows.
             let restored = made_after(connector, &database, &written, &last.until).await?;
             run_again(&mut completed, &restored);
             history.completed.insert(database, completed);
@@ -199,7 +199,7 @@ impl History {
     }
 }
 
-/// The commands that have not finished their migration, and for each database their places among these, newest first.
+/// The earlier commands whose migration is unfinished, and for each database the indexes of its commands, newest first.
 async fn unfinished(
     journal: &mut Journal,
     title: &str,

@@ -10,15 +10,15 @@ use crate::run::Ending;
 use crate::sql::{Dialect, without_comments, without_secrets};
 use crate::{reason_code, server_error};
 
-/// The longest text that clients keep of an error, with room to spare.
+/// The longest error text that is sent, safely below the length at which clients truncate it.
 const LONGEST: usize = 500;
 
-/// The number of an error, and the state that goes with it.
+/// A MySQL error number and its SQLSTATE.
 type Number = (u16, &'static str);
 
-/// ER_ALTER_OPERATION_NOT_SUPPORTED: not in this way.
+/// ER_ALTER_OPERATION_NOT_SUPPORTED: the statement is refused as written.
 const NOT_SO: Number = (1845, "0A000");
-/// ER_LOCK_WAIT_TIMEOUT: not now.
+/// ER_LOCK_WAIT_TIMEOUT: the statement is refused for now.
 const NOT_NOW: Number = (1205, "HY000");
 /// ER_TABLEACCESS_DENIED_ERROR.
 pub(super) const NOT_ALLOWED: Number = (1142, "42000");
@@ -27,7 +27,7 @@ const DUPLICATE: Number = (1062, "23000");
 const ORPHAN: Number = (1452, "23000");
 const OTHER: Number = (1105, "HY000");
 
-/// Why a statement is not run.
+/// A refusal with the error number and SQLSTATE that the client gets.
 #[derive(Debug)]
 pub(super) struct ClientError {
     code: u16,
@@ -47,10 +47,10 @@ impl ClientError {
         Self { code, state: state.to_owned(), failure }
     }
 
-    /// The error for the client. What to do next stands at its end, however long the rest is.
+    /// The error reply for the client. A long text is truncated so that the next command still fits at its end.
     pub(super) fn reply(&self) -> Reply {
         let next = match &self.failure.next {
-            // A command that is cut off is worse than none.
+            // A truncated command is worse than none.
             Some(next) if next.len() > LONGEST * 3 / 4 => {
                 " The last line of `schema migrate` has the next command.".to_owned()
             }
@@ -70,22 +70,22 @@ impl ClientError {
     }
 }
 
-/// Why the plan says that a server refuses the statement, where it does.
+/// The first statement that the plan predicts the server itself would reject, if any.
 pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
     const BY_THE_SERVER: &[&str] = &[reason_code::DOES_NOT_FIT, reason_code::SYNTAX, reason_code::REFUSED_BY_SERVER];
     plan.refused()
         .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))
 }
 
-/// The source of a refusal's text.
+/// Where the error for a statement that is sure to fail comes from.
 pub(super) enum ErrorSource {
-    /// The server itself, which gets this text.
+    /// This SQL is sent to the server, and the client gets the server's own error.
     Server(String),
-    /// The server is not asked: the statement could do harm if accepted. It would have given this number.
+    /// The statement is not sent, because it could do harm if accepted. The client gets the number that the server would give.
     Nobody(Number),
 }
 
-/// How the client gets the error that it knows for a statement that the server is sure to refuse. `None` where that cannot be had.
+/// Chooses how to give the client the server's usual error for a statement that is sure to fail. `None` if there is no safe way.
 pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedStatement) -> Option<ErrorSource> {
     use Kind as K;
     let tree = crate::ddl::parse(sql, dialect);
@@ -97,18 +97,18 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
     let refers = tree.operations().iter().any(|operation| matches!(operation, Operation::AddForeignKey(_)));
     let as_it_is = || Some(ErrorSource::Server(sql.to_owned()));
     match &tree.body {
-        // Children hold its rows.
+        // Child tables refer to its rows.
         Body::Drop(_) if tree.kind == K::DropTable && !statement.destroys.is_empty() => {
             Some(ErrorSource::Nobody((server_error::ROW_IS_REFERENCED_2, "23000")))
         }
         _ if tree.kind == K::DropDatabase => Some(ErrorSource::Nobody((server_error::DB_DROP_EXISTS, "HY000"))),
         _ if !statement.destroys.is_empty() => None,
-        // With an algorithm the server says that it needs another one.
+        // With ALGORITHM=INSTANT added, the server would complain about the algorithm instead of the foreign key.
         Body::AlterTable(_) if refers => Some(ErrorSource::Nobody((server_error::CANT_CREATE_TABLE, "HY000"))),
         Body::AlterTable(alter) if alter.algorithm.is_none() => with_algorithm(alter.append?),
         Body::CreateIndex(index) if index.algorithm.is_none() && !index.or_replace => with_algorithm(index.append),
         Body::CreateTable(create) if !create.or_replace && create.source.is_none() => as_it_is(),
-        // What is not there cannot be lost.
+        // The one object does not exist, so sending the DROP can lose nothing.
         Body::Drop(drop) if drop.names.len() == 1 => as_it_is(),
         Body::DropIndex(_) => as_it_is(),
         Body::RenameTable { renames, .. } if renames.len() == 1 => as_it_is(),
@@ -141,12 +141,12 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
     }
 }
 
-/// The plan's own words, with the number that a server would have given.
+/// An error with the plan's reason as its text, and the number that the server would have given.
 pub(super) fn as_a_server(statement: &PlannedStatement, number: Number) -> ClientError {
     ClientError::new(number, Failure::refused(statement.why()))
 }
 
-/// What a plan has against a statement that no answer would let run.
+/// The error for a statement that the plan refuses whatever is accepted.
 pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> ClientError {
     let has = |code: &str| shown.refused().flat_map(|refused| &refused.reasons).any(|reason| reason.code == code);
     let number = match () {
@@ -169,7 +169,7 @@ pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
     ClientError::new(NOT_SO, conditions.fold(failure, Failure::hint).next(next))
 }
 
-/// Why a run did not come to its end, with the number of the server's error where there was one.
+/// The error for a run that did not complete. It keeps the server's error number, if there was one.
 pub(super) fn of_run(ending: Ending, of_rows: bool) -> ClientError {
     let left = ending.left.first().map_or("Nothing was changed.", String::as_str);
     let text =

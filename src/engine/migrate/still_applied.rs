@@ -12,16 +12,16 @@ use crate::plan::{Method, Plan, PlannedStatement};
 use crate::sql::Dialect;
 use crate::verify::{Definition, Object, SchemaSnapshot, Scope};
 
-/// What is known of a table, view or routine after the statements.
+/// The expected state of a table, view or routine after a command's statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Expected {
     There,
     Gone,
-    /// With this definition.
+    /// The object exists, and its definition has this fingerprint.
     Defined(String),
 }
 
-/// Objects, and the fingerprints of their definitions. One that is not there has none.
+/// Objects with the fingerprints of their definitions; `None` for an object that does not exist.
 pub(super) type Left = Vec<(TableName, Option<String>)>;
 
 async fn look(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Failure> {
@@ -29,7 +29,7 @@ async fn look(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Fa
     Ok(connector.observe(&node, async |session| snapshot(session, scope).await).await?)
 }
 
-/// The objects that these plans name, as a node shows them now.
+/// The current fingerprints of the objects that these plans change.
 pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<Left, Failure> {
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
     let changes = statements.iter().filter(|statement| !statement.idle && statement.rows.is_none());
@@ -45,8 +45,8 @@ pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<L
         .collect())
 }
 
-/// Whether what these statements have made or dropped is as they left it. Where somebody has cleaned up since, they run again.
-/// `left` is what a node showed after them. A killed command has not looked, so what its plans foresaw counts.
+/// Whether the objects are still as these plans left them; if not, the statements must run again. `left` holds the fingerprints
+/// taken afterwards. A killed command took none, so the plans' predictions are used.
 pub(super) async fn stands(connector: &Connector, plans: &[Plan], left: Option<&Left>) -> Result<bool, Failure> {
     let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
     if let Some(left) = left {
@@ -140,12 +140,12 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             )
         };
         if statement.effect.kind == K::RenameTable || tree.operations().iter().any(renames) {
-            // The foreign keys of other tables now say something else.
+            // A rename changes the foreign keys of other tables, so only their existence is still known.
             for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Expected::Defined(_))) {
                 *other = Expected::There;
             }
         }
-        // The copying tool gives constraints other names.
+        // pt-osc renames constraints, so the rehearsed definition does not apply.
         if statement.method != Method::PtOsc {
             let defined = statement
                 .rehearsal

@@ -14,7 +14,7 @@ use crate::sandbox::{Options, Scoped, Shape};
 use crate::sql::Dialect;
 use crate::verify::{Definition, Object, ObjectKind, SYSTEM_DATABASES, Scope};
 
-/// So many rows of a table are copied, or fewer where they would be more than [`BYTES`]. That holds any version table, and lets a tool
+/// The most rows that are copied of each table, or fewer if they exceed [`BYTES`]. That covers any version table, and lets a tool
 /// that works row by row show what it sends.
 pub(super) const ROWS: u64 = 10_000;
 const BYTES: u64 = 16 << 20;
@@ -24,7 +24,7 @@ const GLOBALS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('character_
     'default_storage_engine', 'explicit_defaults_for_timestamp', 'innodb_default_row_format', 'innodb_strict_mode', \
     'lower_case_table_names', 'max_allowed_packet', 'old_mode', 'sql_mode')";
 
-/// It goes down with this value.
+/// The temporary local server of a dry run. It stops when this value is dropped.
 pub(super) struct ThrowawayServer {
     sandbox: Scoped,
     user: String,
@@ -38,7 +38,7 @@ fn not_started(error: impl std::fmt::Display) -> Failure {
 }
 
 impl ThrowawayServer {
-    /// Starts it, with the settings of a node.
+    /// Starts the server with the global settings of a cluster node.
     pub(super) async fn start(connector: &Connector, node: &Node) -> Result<Self, Failure> {
         let globals = connector.observe(node, async |session| session.query(GLOBALS).await).await?;
         // No plugin can be loaded, so no engine reaches another server.
@@ -58,7 +58,7 @@ impl ThrowawayServer {
         };
         connector.waits_for("starting a throwaway server");
         let sandbox = Scoped::up("dry-run", &options).await?;
-        // Nobody else on this machine knows the name.
+        // The user name is unguessable, which keeps other local users out.
         let user = format!("tool{}", crate::cluster::lease::Holder::this().taking);
         let account = format!(
             "CREATE USER {user}@localhost; GRANT ALL ON *.* TO {user}@localhost WITH GRANT OPTION; REVOKE FILE ON *.* FROM {user}@localhost"
@@ -67,12 +67,12 @@ impl ThrowawayServer {
         Ok(Self { sandbox, user, copied: BTreeSet::new(), missing: Vec::new() })
     }
 
-    /// How the endpoint reaches it.
+    /// The socket and user with which the endpoint connects to the server.
     pub(super) fn target(&self) -> Throwaway {
         Throwaway { address: Address::Unix(self.sandbox.nodes()[0].socket()), user: self.user.clone() }
     }
 
-    /// Copies those of these databases that it does not have yet.
+    /// Copies the definitions and first rows of those databases that were not copied yet.
     pub(super) async fn copy(
         &mut self,
         connector: &Connector,
@@ -88,11 +88,11 @@ impl ThrowawayServer {
         let (dialect, schema) =
             (Dialect::new(real.version()?), snapshot(&mut real, &Scope::of_databases(databases)).await?);
         let mut copy = self.sandbox.nodes()[0].connect().await?;
-        // Rows come before triggers, and events would run by themselves.
+        // Create triggers last, so that they do not fire on the copied rows. Skip events, which would run by themselves.
         let mut left: Vec<(&Object, &Definition)> =
             schema.objects.iter().filter(|(object, _)| object.kind != ObjectKind::Event).collect();
         left.sort_by_key(|(object, _)| (object.kind != ObjectKind::Database, object.kind == ObjectKind::Trigger));
-        // A view may need one that comes after it.
+        // Retry while there is progress: a view may depend on one that comes after it.
         loop {
             let mut refused = Vec::new();
             for (object, definition) in &left {
@@ -112,7 +112,7 @@ impl ThrowawayServer {
     }
 }
 
-/// Whether the server has taken the definition.
+/// Creates an object on the throwaway server. Returns false if it was skipped or the server refused it.
 async fn create(copy: &mut Conn, object: &Object, definition: &Definition, dialect: Dialect) -> Result<bool, Failure> {
     let Definition::Known { context, sql } = definition else { return Ok(false) };
     // A copy must not write files in places of the real table's, nor reach other servers.
@@ -133,7 +133,7 @@ async fn create(copy: &mut Conn, object: &Object, definition: &Definition, diale
     }
 }
 
-/// The owner's account is not on the throwaway server.
+/// Removes the DEFINER clause, because that account does not exist on the throwaway server.
 fn without_definer(sql: &str) -> String {
     let without = || {
         let (head, owner) = sql.split_once(" DEFINER=").filter(|(head, _)| !head.contains(['(', '`']))?;
@@ -162,7 +162,7 @@ async fn copy_rows(real: &mut Session, copy: &mut Conn, table: &Object) -> Resul
         columns.iter().map(literal).collect::<Vec<_>>().join(", ")
     );
     let rows = match real.query(&sql).await {
-        // The account may not read it.
+        // The account may not read the table, so its copy stays empty.
         Err(ClusterError::Server { .. }) => return Ok(()),
         rows => rows?,
     };

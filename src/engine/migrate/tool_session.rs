@@ -30,7 +30,7 @@ const SETTINGS: &[&str] = &[
     "unique_checks",
 ];
 
-/// What decides in a session what a statement does.
+/// The default database and the settings of a tool's session that affect what a statement does.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ToolSession {
     pub(super) database: Option<String>,
@@ -39,7 +39,7 @@ pub(super) struct ToolSession {
 }
 
 impl ToolSession {
-    /// Asks a session, and has the server read a statement in it. Its error, where it cannot.
+    /// Reads the session's database and settings, and has the server parse `sql`. The inner `Err` is the server's parse error.
     pub(super) async fn read(backend: &mut BackendConnection, sql: &str) -> Result<Result<Self, Reply>, Failure> {
         let names: Vec<String> = SETTINGS.iter().map(|name| format!("'{name}'")).collect();
         let settings = format!(
@@ -67,7 +67,7 @@ impl ToolSession {
         self.settings_after(&Self::default()) + sql
     }
 
-    /// The name of the default database in the record of a command.
+    /// The default database, or an empty string. It is the key under which a command's progress is recorded.
     pub(super) fn home(&self) -> &str {
         self.database.as_deref().unwrap_or_default()
     }
@@ -79,7 +79,7 @@ fn setting(row: &[Option<String>]) -> Option<(String, String)> {
     Some((name.clone(), if is_bare { value.clone() } else { format!("'{}'", value.replace('\'', "''")) }))
 }
 
-/// The variables of a client's session, and what else decides how its texts compare.
+/// Captures a client session's user variables, `LAST_INSERT_ID()` and connection collation.
 pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Result<SavedValues> {
     let names = backend.values(NAMES).await?;
     let mut values = SavedValues::of(&names, &backend.values(&SavedValues::query(&names)).await?);
@@ -91,7 +91,7 @@ pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Resul
     Ok(values)
 }
 
-/// Whether a trigger of the plan's tables asks who is connected. It would get another answer in a session of the run.
+/// Whether a trigger on the plan's tables calls USER(), CONNECTION_ID() or the like. These differ in the run's session.
 pub(super) async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Result<bool, Failure> {
     const BODIES: &str = "SELECT action_statement FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
     const WHO: &[&str] = &["CONNECTION_ID", "SESSION_USER", "SYSTEM_USER", "USER"];
@@ -115,11 +115,9 @@ pub(super) fn gone(error: std::io::Error) -> Failure {
     Failure::unobservable(format!("The client's session with its node broke: {error}."))
 }
 
-/// The client for whom something is done.
+/// The account and grants of the migration tool's session.
 pub(super) struct ClientAccount {
-    /// `log_bin_trust_function_creators` is ON.
     trusted: bool,
-    /// `user@host`.
     account: String,
     grants: Vec<Grant>,
 }
@@ -143,7 +141,7 @@ impl ClientAccount {
         }
     }
 
-    /// The account of `schema` only does for a client what that client could have done.
+    /// Checks that the client has the privileges for the plan: `schema` must not do for it what it could not do itself.
     pub(super) fn may(&self, plan: &Plan) -> Result<(), ClientError> {
         let allowed = |right: &Right| self.grants.iter().any(|grant| grant.allows(&right.privilege, &right.on));
         let mut needs = plan.statements.iter().flat_map(|statement| &statement.effect.needs);

@@ -5,7 +5,7 @@ use crate::plan::facts::TableName;
 use crate::plan::is_unreplicated;
 use crate::verify::SYSTEM_DATABASES;
 
-/// The names of such tables in lower case, without their databases: among those named, or among all.
+/// The lower-case names, without database, of the tables that Galera does not replicate. `among` limits the search.
 pub(crate) async fn unreplicated_names(
     connector: &Connector,
     node: &Node,

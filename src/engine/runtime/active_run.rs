@@ -1,4 +1,4 @@
-//! What every command works with that takes nodes out of rotation: `apply`, `upgrade` and `balancer check`.
+//! The state shared by all commands that take nodes out of rotation: `apply`, `upgrade` and `balancer check`.
 
 use super::journal_writer::JournalWriter;
 use super::reporter::{Listener, Reporter};
@@ -15,7 +15,7 @@ pub(crate) struct ActiveRun<'a> {
     pub(crate) reporter: Reporter<'a>,
     /// Samples the cluster's health while the run is recorded.
     pub(crate) sampler: Option<Sampler>,
-    /// A load balancer may have sent clients to the node that is out.
+    /// Whether a balancer has lost the drain, and so may have sent clients to the drained node.
     pub(crate) drain_was_lost: bool,
 }
 
@@ -31,12 +31,11 @@ impl<'a> ActiveRun<'a> {
         Self { connector: connector.clone(), fleet, writer, reporter, sampler: None, drain_was_lost: false }
     }
 
-    /// The run's id.
     pub(crate) fn id(&self) -> &str {
         self.writer.run()
     }
 
-    /// From now on the journal keeps the run's events and the cluster's health. `notify` is the site's command, or empty.
+    /// Starts recording the run's events and the cluster's health in the journal. `notify` is the `[notify]` command, or empty.
     pub(crate) async fn record(&mut self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
         let recorder = &self.reporter.recorder;
         recorder.begin(nodes, legs, notify);

@@ -1,4 +1,4 @@
-//! What `pause`, `resume`, `abort` and `throttle` ask of a run whose process lives, from any host.
+//! Sends the requests of `pause`, `resume`, `abort` and `throttle` to a live run, from any host, through the lease.
 
 use std::time::Duration;
 
@@ -18,19 +18,19 @@ use crate::run::pacing::Wait;
 /// How often the lease is read while an answer is awaited.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// A run whose process has a request now.
+/// The state of a run whose process has received a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Reached {
     pub(crate) run: String,
-    /// It has ended since.
+    /// Whether the run has ended since the request.
     pub(crate) has_ended: bool,
-    /// Why it waits, if it does already, or still.
+    /// Why the run is waiting, if it is.
     pub(crate) waits: Option<Wait>,
-    /// What stays in force while it waits.
+    /// Sentences on what stays in force while the run waits.
     pub(crate) meanwhile: Vec<&'static str>,
 }
 
-/// The process that holds the lease, as far as the lease shows one.
+/// A handle for sending requests to the process that holds the lease.
 pub(crate) struct Control {
     journal: Journal,
     lease: LeaseRow,
@@ -39,9 +39,6 @@ pub(crate) struct Control {
 
 impl Control {
     /// `None` when the lease is free, or its process is known to be gone.
-    ///
-    /// # Errors
-    /// When the journal cannot be read.
     pub(crate) async fn open(connector: &Connector, settings: &Settings) -> Result<Option<Self>, ClusterError> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         let lease = if journal.exists().await? { Some(journal.lease().await?) } else { None };
@@ -60,9 +57,6 @@ impl Control {
     }
 
     /// The run, if it waits at a checkpoint.
-    ///
-    /// # Errors
-    /// When the journal cannot be read.
     pub(crate) async fn waiting(&mut self) -> Result<Option<FoundRun>, ClusterError> {
         if self.lease.waits.is_none() { Ok(None) } else { self.found().await }
     }
@@ -73,7 +67,7 @@ impl Control {
         Ok(Some(FoundRun { run, last }))
     }
 
-    /// Sets fields of the requests, and sees that the process lives. `None` when it had ended or died.
+    /// Writes a request into the lease, and waits for a heartbeat to confirm it. `None` if the process has ended or died.
     ///
     /// # Errors
     /// When the run is of a kind or a version that takes no requests (exit 3), or the journal cannot be written (exit 4).
@@ -86,7 +80,7 @@ impl Control {
             return Err(held(&mut self.journal, &self.lease).await.hint(why));
         }
         let asked = self.journal.request(self.lease.token, fields).await?;
-        // The write that moves the beat has read the request.
+        // The holder reads the requests with every heartbeat, so the next beat confirms this one.
         let Some(lease) = self.next_beat(asked.beat).await? else { return Ok(None) };
         let found = self.found().await?;
         let state = found.and_then(|FoundRun { run, last }| recorded(&run, &last?.2));
@@ -95,10 +89,7 @@ impl Control {
         Ok(Some(Reached { run: self.run, has_ended: lease.run.is_none(), waits: lease.waits, meanwhile }))
     }
 
-    /// Has a run that waits stop there, and waits until its process has given the lease back, or is dead.
-    ///
-    /// # Errors
-    /// When the journal cannot be written.
+    /// Asks a waiting run to stop at its checkpoint, and waits until its process has released the lease or died.
     pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
         let mut lease =
             Some(self.journal.request(self.lease.token, &json!({ "stop": Holder::this().to_string() })).await?);
@@ -110,12 +101,11 @@ impl Control {
         Ok(())
     }
 
-    /// Ends the session.
     pub(crate) async fn close(self) {
         self.journal.close().await;
     }
 
-    /// The lease once its beat has moved. `None` when the process had given it back, or shows no life.
+    /// Waits for a heartbeat after `beat`, and returns the lease. `None` if the process has released the lease or is dead.
     async fn next_beat(&mut self, beat: u64) -> Result<Option<LeaseRow>, ClusterError> {
         let since = Instant::now();
         while since.elapsed() < DEAD_AFTER {

@@ -15,12 +15,12 @@ use crate::event::Event;
 use crate::failure::sentence;
 use crate::plan::Policy;
 
-/// How often a node is asked while it is waited for.
+/// The interval for polling whether a node is ready.
 const LOOK: Duration = Duration::from_millis(200);
-/// How long a node that is back may take until it is ready, where no policy says so.
+/// How long a returning node may take to become ready, if the policy sets no limit.
 const READY_WITHIN: Duration = Duration::from_secs(15);
 
-/// Keeps new sessions away from a node. Do not drop this half-way: the outcome of an order to a balancer would be unknown.
+/// Stops the balancers from sending new sessions to a node. Not cancel-safe: a balancer's state would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
     run.connector.close_kept_sessions().await;
     run.writer.avoid(Some(&saved.node)).await;
@@ -49,8 +49,8 @@ async fn desync(connector: &Connector, node: &str, on: bool) -> Result<(), Clust
     connector.observe(connector.node(node)?, async |session| set_desync(session, on).await).await
 }
 
-/// Waits until no client is left on a drained node. `session` reads its process list; without one the proof rests on what the
-/// balancers count. `aside` are threads there that are no clients. Dropping this leaves the node drained.
+/// Waits until no client is left on a drained node. `session` reads its process list; without one, only the balancers' counts are
+/// used. `aside` lists thread ids that are no clients. Cancelling this leaves the node drained.
 pub(crate) async fn wait_until_empty(
     run: &ActiveRun<'_>,
     saved: &mut FleetSaved,
@@ -135,7 +135,7 @@ pub(crate) async fn wait_until_ready(
     }
 }
 
-/// The same for a drained node, with the usual limit, and with the error of a balancer.
+/// Ends a drain's desync and waits for the node to be ready, with the default timeout and a balancer error on failure.
 pub(crate) async fn ready(connector: &Connector, saved: &FleetSaved) -> Result<Ready, Error> {
     let name = &saved.node;
     resync(connector, saved).await;

@@ -7,16 +7,16 @@ use crate::plan::PlannedStatement;
 use crate::plan::facts::TableName;
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
 
-/// The objects that a pass is about.
+/// The database objects that the statements of a pass affect.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Objects {
     /// `db.table` of every statement, without repetition.
     pub(crate) tables: Vec<TableName>,
-    /// What is compared.
+    /// The objects whose definitions go into the fingerprint.
     pub(crate) scope: Scope,
-    /// Triggers that a copying tool has on a table for the time of the change; they are no part of it.
+    /// The temporary triggers of pt-osc, which are left out of the fingerprint.
     passing: Vec<(String, String)>,
-    /// Tables that have hidden columns for the time of the change.
+    /// The tables with a temporary shadow column, which is left out of the fingerprint.
     hiding: Vec<TableName>,
 }
 
@@ -39,8 +39,7 @@ fn is_on_users(kind: Kind) -> bool {
     )
 }
 
-/// The objects that these statements are about. Where one names no table, or may touch more than it names, all objects
-/// of its database are.
+/// The objects that these statements affect. If one names no table, or may touch more than it names, its whole database counts.
 pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     let mut tables: Vec<TableName> = Vec::new();
     let mut databases: Vec<String> = Vec::new();
@@ -67,21 +66,18 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     let mut scope =
         if wide || tables.is_empty() { Scope::of_databases(databases) } else { Scope::of_tables(tables.clone()) };
     scope.users = users;
-    // The table of a new trigger must be free, too.
+    // CREATE TRIGGER locks its table, so that table is checked for blockers too.
     let triggers = statements.iter().filter(|statement| statement.effect.kind == Kind::CreateTrigger);
     tables.extend(triggers.filter_map(|statement| statement.effect.names.get(1).cloned()));
     Objects { tables, scope, passing, hiding }
 }
 
 /// A fingerprint over the definitions of the objects as the node holds them now.
-///
-/// # Errors
-/// When the node cannot be asked, or a definition cannot be read.
 pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Result<String, ClusterError> {
     fingerprint_of(snapshot(session, &objects.scope).await?, objects, session.node())
 }
 
-/// The same over what a node has shown.
+/// The fingerprint of a snapshot that was already read, without pt-osc's triggers and shadow columns.
 pub(super) fn fingerprint_of(
     mut snapshot: SchemaSnapshot,
     objects: &Objects,

@@ -1,8 +1,9 @@
 //! Writes a run's journal through a node in service, and holds the lease by a heartbeat.
 //!
-//! [`JournalWriter::begin`] takes the lease for a new run, [`JournalWriter::take_over`] for one that stopped or whose holder died.
-//! Every write goes through one task that owns the journal's session, so beats and entries never collide. A
-//! [`JournalWriter`] that is dropped without [`JournalWriter::finish`] leaves its run as a dead process would: open, to be resumed.
+//! [`JournalWriter::begin`] takes the lease for a new run, [`JournalWriter::take_over`] for one that stopped or whose holder
+//! died. Every write goes through one task that owns the journal's session, so beats and entries never collide. A
+//! [`JournalWriter`] that is dropped without [`JournalWriter::finish`] leaves its run as a dead process would: open, to be
+//! resumed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,28 +25,28 @@ use crate::plan::files::planned::PlannedFile;
 use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
 
-/// How often it is looked whether something is to be kept of the run.
+/// How often the recorder is asked for progress to write to the journal.
 const KEEP: Duration = Duration::from_secs(1);
-/// How long the end of a run waits for the last part of its record.
+/// How long the end of a run waits for its last progress record to be written.
 const LAST_PART: Duration = Duration::from_secs(2);
-/// How often a rival's beat is looked at.
+/// The interval for polling the heartbeat of another lease holder.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Writes the journal of a run that holds the lease.
 #[derive(Debug)]
 pub struct JournalWriter {
     run: String,
-    /// The run around it, whose process keeps the lease when this one ends.
+    /// The id of the enclosing `migrate` run, which keeps the lease when this run ends.
     around: Option<String>,
     database: String,
     token: u64,
     seq: u64,
-    /// What is recorded of files when the run ends.
+    /// The migration files to record when the run ends.
     files: Vec<PlannedFile>,
     orders: mpsc::Sender<Order>,
     lost: watch::Receiver<Option<String>>,
     heard: watch::Receiver<Heard>,
-    /// Has the requests read when the journal has nothing else to do.
+    /// Wakes the journal task to read pause and stop requests when it is idle.
     look: Arc<Notify>,
 }
 
@@ -108,7 +109,7 @@ enum Order {
 pub enum JournalError {
     /// Another run holds the lease; nothing more may be done.
     Lost(String),
-    /// No node takes the journal.
+    /// The journal could not be written through any node.
     Unwritable(String),
 }
 
@@ -121,17 +122,16 @@ impl std::fmt::Display for JournalError {
     }
 }
 
-/// What `resume` and `abort` find.
+/// An open run and its last journal entry, as `resume` and `abort` find them.
 #[derive(Debug)]
 pub struct FoundRun {
-    /// The run.
     pub run: RunRow,
     /// The number, the step and the body of its last entry.
     pub last: Option<(u64, String, Value)>,
 }
 
 impl FoundRun {
-    /// A run that has ended half-way has recorded where. When that is gone, its effects are unknown (exit 7).
+    /// The failure (exit 7) for a stopped run whose journal entries are gone, so that its effects are unknown.
     pub(crate) fn has_lost_its_steps(&self) -> Option<Failure> {
         (self.last.is_none() && !self.run.summary.is_null()).then(|| {
             let text = format!("The journal has lost the steps of run {}: what it has done is not known.", self.run.id);
@@ -155,10 +155,7 @@ impl JournalWriter {
         Self::begin_if(connector, settings, new, async |_| Ok(())).await
     }
 
-    /// The same where the journal shows that the run may begin. No other run comes between that look and this run.
-    ///
-    /// # Errors
-    /// Those of [`JournalWriter::begin`], and of `may_begin`.
+    /// Like [`JournalWriter::begin`], but only if `may_begin` passes. No other run can come between that check and this run.
     pub(crate) async fn begin_if(
         connector: &Connector,
         settings: &Settings,
@@ -185,10 +182,7 @@ impl JournalWriter {
         }
     }
 
-    /// Takes the lease for the open run of that kind, when there is one.
-    ///
-    /// # Errors
-    /// As [`JournalWriter::begin`].
+    /// Takes the lease for the open run of that kind, if there is one. Fails as [`JournalWriter::begin`] does.
     pub async fn take_over(
         connector: &Connector,
         settings: &Settings,
@@ -203,11 +197,11 @@ impl JournalWriter {
                 return Ok(None);
             }
             let seen = lease_or_wait(&mut journal).await?;
-            // Whoever held the lease until now may have ended it.
+            // Read the run again: the previous lease holder may have finished it.
             let Some(run) = journal.open_run(Some(kind)).await? else { return Ok(None) };
             match journal.take(&run.id, None, &seen).await? {
                 Taken::Ours(token) => {
-                    // Read only now: until the lease was ours somebody may have written.
+                    // Read the last entry only now: until we held the lease, somebody else could write.
                     let last = journal.last_entry(&run.id).await?;
                     let seq = last.as_ref().map_or(0, |(seq, ..)| *seq);
                     return Ok(Some((Self::start(journal, run.id.clone(), token, seq), FoundRun { run, last })));
@@ -218,10 +212,7 @@ impl JournalWriter {
         }
     }
 
-    /// The open run of that kind, without taking it over.
-    ///
-    /// # Errors
-    /// As [`JournalWriter::begin`]: also when its process lives.
+    /// The open run of that kind, without taking it over. Fails (exit 3) if its process is still alive.
     pub async fn find_run(
         connector: &Connector,
         settings: &Settings,
@@ -247,10 +238,7 @@ impl JournalWriter {
         Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost, heard, look }
     }
 
-    /// Begins a run within this one. The lease stays with this process from the one's beginning to the other's end.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
+    /// Begins a run nested in this one. This process keeps the lease when the inner run ends.
     pub(crate) async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
         let run = new_id();
         let begun = run.clone();
@@ -274,27 +262,23 @@ impl JournalWriter {
         &self.database
     }
 
-    /// The run's id.
     pub fn run(&self) -> &str {
         &self.run
     }
 
-    /// The fencing token.
+    /// The lease's fencing token, which makes writes of a former holder fail.
     pub fn token(&self) -> u64 {
         self.token
     }
 
     /// Writes the next entry: the step that is about to be done, and what another process needs to go on from there.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
     pub async fn write(&mut self, step: &str, body: &Value) -> Result<(), JournalError> {
         self.seq += 1;
         let (run, seq, step, body) = (self.run.clone(), self.seq, step.to_owned(), body.clone());
         self.ask(|done| Order::Write { run, seq, step, body, done }).await
     }
 
-    /// The same without waiting, for an entry that no action depends on. The next one is written after it.
+    /// Queues a journal entry without waiting, for entries that no action depends on. The order of entries is kept.
     pub(crate) async fn write_behind(&mut self, step: &str, body: Value) {
         self.seq += 1;
         let (done, _) = oneshot::channel();
@@ -304,51 +288,45 @@ impl JournalWriter {
             .await;
     }
 
-    /// The run goes on with another plan, from this state; without one nothing was done yet. Both are written, or neither is.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
+    /// Replaces the run's plan and writes its state `body` in one transaction. `body` is `None` if nothing was done yet.
     pub(crate) async fn change_plan(&mut self, plan: Value, body: Option<Value>) -> Result<(), JournalError> {
         self.seq += 1;
         let (run, entry) = (self.run.clone(), body.map(|body| (self.seq, body)));
         self.ask(|done| Order::ChangePlan { run, plan, entry, done }).await
     }
 
-    /// What the recorder holds is kept in the journal from now on, as far as that is possible. Ends when its table is there:
-    /// the run's own statements must not find its CREATE TABLE running.
+    /// Starts saving the recorder's progress in the journal, best effort. Returns once its table exists, so that the run's own
+    /// statements do not meet that CREATE TABLE.
     pub(crate) async fn record(&self, recorder: Recorder) {
         self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
     }
 
-    /// What other commands ask of this process, as of the last write or look.
+    /// The pause, stop and throttle requests for this process, as last read from the lease.
     pub(crate) fn requests(&self) -> Requests {
         self.heard.borrow().1.clone()
     }
 
-    /// Reads the requests now. Where that fails, those of before stand.
+    /// Reads the pause, stop and throttle requests now. On failure, the previous ones stay in force.
     pub(crate) async fn look(&self) {
         self.order(|done| Order::Look { done }).await;
     }
 
-    /// The same without waiting.
+    /// Has the requests read in the background.
     pub(crate) fn look_soon(&self) {
         self.look.notify_one();
     }
 
-    /// Says why the run waits, or that it no longer does. With `hold` it is paused until `schema resume`.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
+    /// Writes into the lease why the run waits, or that it no longer does. With `hold`, it is paused until `schema resume`.
     pub(crate) async fn say_wait(&mut self, wait: Option<Wait>, hold: bool) -> Result<(), JournalError> {
         self.ask(|done| Order::SayWait { wait, hold, done }).await
     }
 
-    /// Writes go through any node but this one from now on.
+    /// Routes journal writes away from this node. `None` allows all nodes again.
     pub(crate) async fn avoid(&self, node: Option<&str>) {
         self.order(|done| Order::Avoid { node: node.map(str::to_owned), done }).await;
     }
 
-    /// The node and the thread of the journal's session, which is no client's.
+    /// The node and thread id of the journal's session, so that a drain does not count it as a client.
     pub async fn thread(&self) -> Option<(String, u64)> {
         self.order(|done| Order::Thread { done }).await?
     }
@@ -359,17 +337,11 @@ impl JournalWriter {
     }
 
     /// Ends the run and gives the lease back.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
     pub async fn finish(&mut self, state: RunState, summary: &Value) -> Result<(), JournalError> {
         self.finish_with(None, state, summary).await
     }
 
-    /// The same with the body of a last entry. Both are written, or neither is.
-    ///
-    /// # Errors
-    /// See [`JournalError`].
+    /// Ends the run and releases the lease, writing `last` as the final entry in the same transaction.
     pub(crate) async fn finish_with(
         &mut self,
         last: Option<Value>,
@@ -384,9 +356,6 @@ impl JournalWriter {
     }
 
     /// Closes a run that a person has ended by hand.
-    ///
-    /// # Errors
-    /// When the journal cannot be written; the run is open then.
     pub async fn forget(mut self) -> Result<(), Failure> {
         let summary = json!({ "outcome": "forgotten", "text": "Closed by hand with `schema abort --forget`." });
         let ended = self.finish(RunState::Forgotten, &summary).await;
@@ -401,7 +370,7 @@ impl JournalWriter {
         why.into()
     }
 
-    /// Waits until the lease is lost, and returns to whom. Never ends while it is held.
+    /// Resolves when the lease is lost, with a message that names the new holder.
     pub fn lost(&self) -> impl Future<Output = String> + use<> {
         let mut lost = self.lost.clone();
         async move {
@@ -413,10 +382,10 @@ impl JournalWriter {
         }
     }
 
-    /// For the balancers: whether the lease is still held, as the journal has it at that moment. Where no node can be asked, nobody
-    /// has taken it.
+    /// A callback with which balancers confirm, by a heartbeat, that the lease is still ours. If no node answers, it counts as
+    /// held.
     pub(crate) fn permit(&self) -> Permit {
-        // The keeper ends with the writer.
+        // Hold only a weak sender, so that the journal task ends when the writer is dropped.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
         Arc::new(move || {
             let (orders, lost) = (orders.upgrade(), lost.clone());
@@ -466,7 +435,7 @@ async fn keep(
     // For nested runs, this is the inner run's recorder.
     let mut recorder: Option<(String, Recorder)> = None;
     let mut has_track = false;
-    // Whoever takes the run over goes on with higher numbers.
+    // Progress records are numbered from the lease token, so a process that takes over uses higher numbers.
     let mut part = token << 24;
     loop {
         let outcome = tokio::select! {
@@ -514,7 +483,8 @@ async fn keep(
                     beats.reset();
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
-                    // The tool goes on meanwhile. What the record holds is taken before its next run begins.
+                    // Reply first, so that the tool can go on. The last progress record is still written before its next run
+                    // begins.
                     let (outcome, done) = match outcome {
                         Ok(()) => (done.send(Ok(())).or(Ok(())), None),
                         failed => (failed, Some(done)),
@@ -547,7 +517,7 @@ async fn keep(
                 continue;
             }
             () = look.notified() => match journal.look(token).await {
-                // The next beat reports it, and finds another node.
+                // Ignore the error: the next heartbeat reports it, and switches to another node.
                 Err(WriteError::Cluster(_)) => continue,
                 seen => (seen, None),
             },
@@ -574,8 +544,7 @@ fn lost_to(lease: &LeaseRow) -> String {
     }
 }
 
-/// Waits until it is certain that the lease is free, held by somebody alive, or held by somebody dead. Gives it when it
-/// may be taken.
+/// Returns the lease once it is free or its holder has proved dead. Refuses if the holder's heartbeat moves.
 async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
     let first = journal.lease().await?;
     if first.run.is_none() || first.is_gone() {

@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Connector, Node, Session, snapshot, snapshot_
 use crate::plan::check::names;
 use crate::verify::SchemaSnapshot;
 
-/// The state of a node's provider, in one round trip.
+/// The Galera status and settings of a node, read in one round trip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Provider {
     pub(crate) state: u64,
@@ -28,7 +28,6 @@ const PROVIDER: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conver
     'WSREP_DESYNC_COUNT', 'WSREP_LAST_COMMITTED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_READY', 'WSREP_CLUSTER_STATUS', \
     'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID')";
 
-/// Asks a node for the state of its provider.
 pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterError> {
     let sets = session.query_all(PROVIDER).await?;
     let [variables, status] = &sets[..] else {
@@ -73,18 +72,18 @@ pub(crate) async fn set_desync(session: &mut Session, on: bool) -> Result<(), Cl
     Ok(())
 }
 
-/// A statement of another session.
+/// A DDL statement that another session is running on the pass's tables.
 pub(crate) struct Busy {
     pub(crate) text: String,
-    /// It came from another node.
+    /// Whether an applier thread runs it, having received it from another node.
     pub(crate) applied: bool,
 }
 
 /// The user of the threads that apply what other nodes have written.
 const APPLIER: &str = "system user";
 
-/// The condition that what a session runs changes a table, or begins with one of these words; comments and
-/// SET STATEMENT .. FOR may stand before.
+/// A SQL condition on the process list that matches DDL, or statements that begin with one of `words`. Leading comments and SET
+/// STATEMENT .. FOR are skipped.
 pub(crate) fn changes_or(words: &[&str]) -> String {
     const CHANGES: &str = "alter|create|drop|rename|optimize|truncate|repair";
     const BEFORE: &str =
@@ -93,8 +92,8 @@ pub(crate) fn changes_or(words: &[&str]) -> String {
     format!("INFO REGEXP '(?s)^({BEFORE})*({CHANGES}{words})[[:space:]]'")
 }
 
-/// The statements of other sessions that change one of these tables. An applier that works on a statement which came
-/// to all nodes shows its text, and the command `Sleep` (seen on 10.11.19). One that has not got to it shows nothing.
+/// The query for DDL that other sessions are running. An applier that works on a TOI statement shows its text and the command
+/// `Sleep` (seen on 10.11.19). One that has not reached it shows nothing.
 fn busy_query() -> String {
     format!(
         "SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE (COMMAND IN ('Query', 'Execute') OR USER = '{APPLIER}') AND \
@@ -117,20 +116,20 @@ async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, 
     Ok(None)
 }
 
-/// What one node says.
+/// One node's part of a survey: its Galera status, schema fingerprint and running DDL.
 pub(crate) struct Look {
     pub(crate) provider: Provider,
     pub(crate) schema: String,
-    /// What that is the fingerprint of.
+    /// The definitions from which the fingerprint `schema` was computed.
     pub(crate) definitions: SchemaSnapshot,
     pub(crate) busy: Option<Busy>,
-    /// A value that does not fit, or is not known to fit.
+    /// Why the node blocks the pass: a value that may not fit both schemas, or a table that differs from the plan.
     pub(crate) misfit: Option<String>,
 }
 
 impl Look {
-    /// The node lost the others while it was desynced, and has found them again. It takes no statements before
-    /// `wsrep_desync` is OFF (seen on 10.11.19), and nothing runs there that this could disturb.
+    /// Whether the node is stuck after rejoining while desynced. It accepts no statements until `wsrep_desync` is OFF (seen on
+    /// 10.11.19), and no DDL runs there that this would disturb.
     pub(crate) fn is_deaf(&self) -> bool {
         self.provider.desync && !self.provider.ready && self.busy.is_none()
     }
@@ -154,13 +153,13 @@ pub(crate) async fn read_node(
         let text = format!("Node {} has lost the other nodes (wsrep_cluster_status).", node.name);
         return Err(ClusterError::Unsupported(text));
     }
-    // In this order a statement that ends meanwhile is seen, at work or in the definitions.
+    // Read the process list first: a statement that ends in between then shows either as running or in the definitions.
     let (busy, definitions) = (busy(session, objects).await?, snapshot(session, &objects.scope).await?);
     let schema = fingerprint_of(definitions.clone(), objects, session.node())?;
     Ok(Look { provider, schema, definitions, busy, misfit: None })
 }
 
-/// For each schema one of the nodes that hold it, by number: one that is level with the cluster where there is one.
+/// Picks one node for each distinct schema, preferring nodes that are Synced.
 pub(crate) fn one_of_each(looks: &[Result<Look, ClusterError>]) -> Vec<usize> {
     let level = |look: &Look| look.provider.state == 4 && !look.provider.desync;
     let mut chosen: BTreeMap<&str, usize> = BTreeMap::new();
@@ -194,7 +193,7 @@ mod tests {
         for (looks, asked) in [
             (vec![node("old", 4), node("old", 4), node("old", 4)], vec![0]),
             (vec![node("new", 4), node("old", 4), node("old", 4)], vec![0, 1]),
-            // The one that is level knows more, but one that is not is better than none.
+            // A Synced node is preferred, but a desynced one is better than none.
             (vec![node("old", 2), node("old", 4), node("new", 2)], vec![1, 2]),
             (vec![node("old", 4), away(), node("new", 4)], vec![0, 2]),
             (vec![away()], vec![]),

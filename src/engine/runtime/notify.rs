@@ -13,19 +13,19 @@ use crate::report::metrics::needs_person;
 use crate::report::track::Board;
 use crate::run::RunKind;
 
-/// The longest text of a message: what is written must fit into the pipe at once.
+/// The longest notification text. The whole message must fit into the pipe's buffer.
 const TEXT: usize = 4_000;
 
-/// What has happened.
+/// The kind of event that a notification reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum News {
     Started,
-    /// Something has to be done before the run can go on.
+    /// The run waits for a person.
     Waiting,
     Finished,
 }
 
-/// The message for the command.
+/// The JSON that the `[notify]` command gets on its standard input.
 pub(crate) fn message(news: News, board: &Board, text: &str) -> Value {
     let holder = Holder::this();
     let word = match news {
@@ -57,12 +57,12 @@ pub(crate) fn message(news: News, board: &Board, text: &str) -> Value {
     })
 }
 
-/// Starts the command, where there is one.
+/// Starts the `[notify]` command with this message, unless `command` is empty. Does not wait for it.
 pub(crate) fn send(command: &str, message: &Value) {
     if command.is_empty() {
         return;
     }
-    // A group of its own: Ctrl-C is meant for the run.
+    // Use a separate process group, so that Ctrl-C reaches only the run.
     let started = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::piped())

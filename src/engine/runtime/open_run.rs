@@ -16,23 +16,17 @@ use crate::plan::Plan;
 use crate::plan::facts::TableName;
 use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
 
-/// How often a heartbeat is looked at.
+/// The interval for polling the lease's heartbeat.
 const LOOK: Duration = Duration::from_millis(500);
-/// How long a look may wait for what the cluster has committed. A statement in TOI holds up reads as well as heartbeats.
+/// The timeout for reading the journal with `wsrep_sync_wait`. A TOI statement blocks such reads, and heartbeats too.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The run that is open, and whether a process is working on it. `None` where there is none, or no journal yet.
-///
-/// # Errors
-/// When the journal cannot be read.
 pub(crate) async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
     find_open_run(connector, settings, false).await
 }
 
 /// The run of that id, if the journal says that it is running, and its process has ended.
-///
-/// # Errors
-/// When the journal cannot be read.
 pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> Result<Option<OpenRun>, ClusterError> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut left = None;
@@ -45,7 +39,7 @@ pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> R
     Ok(left)
 }
 
-/// With `rivals` also a lock or a calibration that holds the lease.
+/// Finds the open run. With `rivals`, a lock or a calibration that holds the lease counts too.
 async fn find_open_run(
     connector: &Connector,
     settings: &Settings,
@@ -60,7 +54,7 @@ async fn find_open_run(
             Ok(Some(described(&mut journal, run, life).await?))
         }
         Ok(found) => found.map(|_| None),
-        // Somebody's statement runs on all nodes, most likely that of the run.
+        // A TOI statement, probably the run's own, blocks synchronised reads. Read without waiting instead.
         Err(_) => {
             let mut journal = Journal::as_known(connector.clone(), database);
             let run = match found(&mut journal, rivals).await? {
@@ -78,11 +72,8 @@ async fn find_open_run(
     found
 }
 
-/// Sees that no run is open, before a command that changes the cluster looks at anything else. What the journal does not show
-/// now shows when the command takes the lease.
-///
-/// # Errors
-/// The run that is open (exit 3), unless it is one that the command itself goes on with.
+/// Refuses (exit 3) if a run is open, unless it has stopped and `goes_on_with` accepts it. An unreadable journal passes here,
+/// because taking the lease checks again.
 pub(crate) async fn refuse_open(
     connector: &Connector,
     settings: &Settings,
@@ -139,20 +130,21 @@ async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, Le
     Ok(run.map(|run| (run, lease)))
 }
 
-/// Whether the run's process holds the lease, as far as can be seen without waiting. A part of another run goes by its lease.
+/// Whether the lease row shows the run's process as holder, without waiting for a heartbeat. A nested run uses its parent's
+/// lease.
 fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
     let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
     let ids = [Some(run.id.as_str()), around];
     lease.run.as_deref().is_some_and(|holder| ids.contains(&Some(holder))) && !lease.is_gone()
 }
 
-/// What has become of a run that no process is working on.
+/// Whether a run without a live process was stopped in order or died.
 fn at_rest(run: &RunRow) -> Life {
-    // A run that ends writes so; one that still says that it runs was cut off.
+    // A run that ends records its outcome, so one that is still marked running has died.
     if run.state == RunState::Running { Life::Dead } else { Life::Stopped }
 }
 
-/// Watches the heartbeat of the run's process, where it may live.
+/// Finds out whether the run's process is alive, by watching its heartbeat.
 async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
     if !holds(&first, run) {
         return at_rest(run);
@@ -162,7 +154,7 @@ async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
         sleep(LOOK).await;
         match timeout(PATIENCE, journal.lease()).await {
             Ok(Ok(now)) if now == first => {}
-            // It has moved, or a statement holds up everything that would move it.
+            // The heartbeat has moved, or a TOI statement blocks both it and this read.
             _ => return Life::Alive,
         }
     }
@@ -193,14 +185,14 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
     })
 }
 
-/// The plan of a schema change, and its state by an entry of the journal.
+/// The plan of an `apply` run, and its state as recorded in the journal entry `body`.
 pub(super) fn recorded(run: &RunRow, body: &Value) -> Option<(RunPlan, State)> {
     let plan = RunPlan::of(&Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)?);
     let state = Record::deserialize(&body["state"]).ok()?.state(&plan);
     Some((plan, state))
 }
 
-/// The tables with triggers of the run, by its last entry in the journal.
+/// The tables that have guard triggers of the run, according to its last journal entry.
 fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
     if body["state"]["guards"] != Value::Bool(true) {
         return Vec::new();
@@ -229,7 +221,7 @@ fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
     }
 }
 
-/// What a run is called: by its statements, where it has a plan with some. Anyone who can write to the journal could call it anything.
+/// A run's title, derived from its plan if it has one. The stored title could be forged by anyone who can write to the journal.
 pub(crate) fn title_of(run: &RunRow) -> String {
     let plan = Some(&run.plan).filter(|_| run.kind == RunKind::Apply);
     plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())

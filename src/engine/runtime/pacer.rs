@@ -1,4 +1,5 @@
-//! Keeps a run at a checkpoint for as long as it must wait. `run::pacing` decides; this has the clock, the journal and the replicas.
+//! Keeps a run at a checkpoint for as long as it must wait. `run::pacing` decides; this has the clock, the journal and the
+//! replicas.
 
 use std::time::Duration;
 
@@ -17,26 +18,26 @@ use crate::plan::Plan;
 use crate::plan::check::{Finding, Verdict};
 use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, nights};
 
-/// How often the requests are read while chunks run, or the run waits.
+/// How often pause and throttle requests are read while chunks run or the run waits.
 const LOOK: Duration = Duration::from_millis(200);
 /// How often replicas are asked. They count their lag in seconds.
 const LAG: Duration = Duration::from_millis(500);
 /// How often idle sessions are used, so that neither a server nor a firewall ends them.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
-/// Work that took longer was no chunk, and is not rested for in full.
+/// Caps the work time from which a throttle's rest is computed. Anything longer was not a single chunk.
 const LONGEST_CHUNK: Duration = Duration::from_secs(2);
 
 /// The name of the check of `max_replica_lag`.
 const REPLICA_LAG: &str = "replica-lag";
 
-/// What counts at a checkpoint, beside `schema pause` and `schema abort`.
+/// Which reasons to wait or stop apply at a checkpoint. `schema pause` and `schema abort` always do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Heeds {
-    /// The window and the holds.
+    /// Wait for the maintenance window and for holds.
     pub(crate) schedule: bool,
-    /// The lag of replicas.
+    /// Wait for lagging replicas.
     pub(crate) lag: bool,
-    /// A closed terminal or pipe.
+    /// Stop if the terminal or the output pipe was closed.
     pub(crate) hangup: bool,
 }
 
@@ -45,48 +46,44 @@ pub(crate) struct Heeds {
 pub(crate) enum Passage {
     AtOnce,
     AfterWaiting,
-    /// It is to stop, for this cause.
+    /// The run must stop, for this cause.
     Stop(String),
 }
 
-/// The checkpoints of one process.
+/// Makes a run wait at checkpoints, for pauses, holds, the window, replica lag and the throttle.
 #[derive(Default)]
 pub(crate) struct Pacer {
     pacing: Pacing,
     gate: Gate,
     replicas: Option<Replicas>,
-    /// When the requests were last asked for, when the replicas were last in time, and when the last checkpoint was left.
+    /// The times of the last read of requests, the last replica check that passed, and the last checkpoint.
     looked: Option<Instant>,
     in_time: Option<Instant>,
     passed: Option<Instant>,
     /// Set when the terminal has gone.
     pub(crate) hangup: Hangup,
-    /// What stays in force if the run waits now.
+    /// Sentences for the pause message on what stays in force while the run waits.
     pub(crate) meanwhile: Vec<&'static str>,
-    /// The entry for the journal if the run waits now.
+    /// The journal entry to write if the run pauses at this checkpoint.
     pub(crate) entry: Option<Value>,
-    /// Seconds for which it was paused.
+    /// The total time that the run was paused, in seconds.
     pub(crate) paused: f64,
 }
 
 impl Pacer {
-    /// # Errors
-    /// When this host does not know the window's time zone (exit 2).
+    /// Fails (exit 2) if this host does not know the window's time zone.
     pub(crate) fn new(pacing: Pacing) -> Result<Self, Failure> {
         Ok(Self { gate: Gate::new(pacing.hold_before.clone(), calendar(&pacing)?), pacing, ..Self::default() })
     }
 
-    /// For a run that is taken over, by its plan in the journal.
-    ///
-    /// # Errors
-    /// As [`Pacer::new`], and when another version has written what this one cannot read (exit 3).
+    /// The pacer for a resumed run, from the pacing in its stored plan. Fails (exit 3) if this version cannot read that.
     pub(crate) fn stored(plan: &Value, ignore_window: bool) -> Result<Self, Failure> {
         let unread = |error| Failure::refused(format!("The window and holds of the run cannot be read: {error}."));
         let pacing = Pacing::stored(plan).map_err(unread)?;
         Self::new(Pacing { window: pacing.window.filter(|_| !ignore_window), ..pacing })
     }
 
-    /// Whether the gate is shut before this step, by what was read last.
+    /// Whether the run would have to wait or stop before this step, according to the requests read last.
     pub(crate) fn is_shut(&mut self, run: &ActiveRun<'_>, step: &Step) -> bool {
         self.gate.look(step, &run.writer.requests(), Timestamp::now()).is_some()
     }
@@ -125,7 +122,7 @@ impl Pacer {
                 Some(Reason::Stop(cause)) => return Passage::Stop(cause),
                 Some(reason) => self.announce(run, step, &reason, &mut said).await,
                 None if said.is_some() => {
-                    // Should the write fail, `status` is wrong until the next wait. The run is not.
+                    // A failed write is ignored: it only leaves `schema status` wrong until the next wait.
                     let _ = run.writer.say_wait(None, false).await;
                     let seconds = said.take().map_or(0.0, |(_, since)| since.elapsed().as_secs_f64());
                     self.paused += seconds;
@@ -166,7 +163,7 @@ impl Pacer {
         if let Some(body) = self.entry.take() {
             run.writer.write_behind("paused", body).await;
         }
-        // They would be stale when they are needed again.
+        // Close pooled sessions, which would be stale after the wait.
         run.connector.close_kept_sessions().await;
         let is_hold = matches!(reason, Reason::Hold(_));
         if let Err(error) = run.writer.say_wait(Some(wait.clone()), is_hold).await {
@@ -184,7 +181,7 @@ impl Pacer {
         *said = Some((wait, said.take().map_or_else(Instant::now, |(_, since)| since)));
     }
 
-    /// Has the requests read, without waiting for it. Work that is over within [`LOOK`] causes no read.
+    /// Triggers a background read of the requests, at most once in [`LOOK`]. Shorter work causes no read.
     fn refresh(&mut self, run: &ActiveRun<'_>) {
         if self.looked.get_or_insert_with(Instant::now).elapsed() >= LOOK {
             self.looked = Some(Instant::now());
@@ -192,7 +189,7 @@ impl Pacer {
         }
     }
 
-    /// Why replicas are waited for. One that cannot be asked may be behind.
+    /// Why the run must wait for a replica, if it must. A replica that cannot be asked counts as lagging.
     async fn lagging(&mut self, connector: &Connector, requests: &Requests, heeds: Heeds) -> Option<String> {
         let limit = self.pacing.lag_limit(requests).filter(|_| heeds.lag)?;
         if self.in_time.is_some_and(|seen| seen.elapsed() < LAG) {
@@ -225,10 +222,7 @@ fn calendar(pacing: &Pacing) -> Result<Option<Calendar>, Failure> {
     }
 }
 
-/// The [`findings`] of a schema change. One that is refused has no steps, and so none.
-///
-/// # Errors
-/// As [`Pacer::new`].
+/// The pacing [`findings`] for a schema change. A refused plan has no steps, and so no findings.
 pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connector) -> Result<Vec<Finding>, Failure> {
     if *pacing == Pacing::default() || plan.passes.is_empty() {
         return Ok(Vec::new());
@@ -236,10 +230,7 @@ pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connec
     findings(pacing, &Step::all(plan), connector).await
 }
 
-/// What a plan says of its pacing: which step falls into which window, and whether the replicas can be asked.
-///
-/// # Errors
-/// As [`Pacer::new`].
+/// Findings on a plan's pacing: which step falls into which maintenance window, and whether the replicas can be asked.
 pub(crate) async fn findings(pacing: &Pacing, steps: &[Step], connector: &Connector) -> Result<Vec<Finding>, Failure> {
     let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| nights(&calendar, steps, Timestamp::now()));
     for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {

@@ -1,4 +1,4 @@
-//! Connections that are in use and stay: those of a pool. No server says how old a connection is, so they are watched.
+//! Detects long-lived connections in use, such as a pool's. The server does not report a connection's age, so they are sampled.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use crate::plan::writer::MOVE_POOLS;
 use crate::plan::{AfterDrainTimeout, Plan, Policy};
 
 const LOOK: Duration = Duration::from_millis(100);
-/// How long `init` watches.
+/// How long `schema init` samples connections to find pools.
 const SAMPLE: Duration = Duration::from_millis(1500);
 
-/// The clients of a node that can write.
+/// A node's clients, without read-only accounts and ignored users.
 pub(crate) async fn writing(list: &mut ProcessList<'_>) -> Result<Vec<Client>, ClusterError> {
     let mut clients = list.read().await?;
     clients.retain(|client| !client.bystander);
     Ok(clients)
 }
 
-/// The clients of now that are still there after this time, and that a drain would not have closed as unused.
+/// The current clients that are still connected after `time`, except those that a drain would close as unused.
 pub(crate) async fn staying(
     list: &mut ProcessList<'_>,
     policy: &Policy,
@@ -39,7 +39,7 @@ pub(crate) async fn staying(
     Ok(staying)
 }
 
-/// Who has such connections, in words.
+/// The users and hosts that keep pooled connections on any node, as text; `None` if there are none.
 pub(crate) async fn on_any_node(connector: &Connector, policy: &Policy) -> Option<String> {
     let look = async |session: &mut Session| {
         staying(&mut ProcessList::new(session, Vec::new(), Vec::new(), &policy.ignore_users), policy, SAMPLE).await
@@ -48,10 +48,8 @@ pub(crate) async fn on_any_node(connector: &Connector, policy: &Policy) -> Optio
     (!all.is_empty()).then(|| by_user_and_host(&all))
 }
 
-/// The writer's turn comes last. Before the first change, this sees that its clients will leave in time. `aside` are no clients.
-///
-/// # Errors
-/// They do not (exit 3), or the node cannot be asked.
+/// Checks before the first change that the writer's clients will leave within `drain_timeout`, since the writer is drained last.
+/// Refuses (exit 3) if they stay. `aside` lists sessions that are no clients.
 pub(crate) async fn will_leave_the_writer(
     plan: &Plan,
     connector: &Connector,
@@ -63,7 +61,7 @@ pub(crate) async fn will_leave_the_writer(
     let Some(writer) = plan.writer.as_ref().filter(|writer| writer.pinned && only_waits && plan.rolls()) else {
         return Ok(());
     };
-    // Without a balancer a person moves the clients, when the turn has come.
+    // Without a balancer, a person moves the clients when the writer's turn comes.
     if fleet.consent().is_some() {
         return Ok(());
     }

@@ -7,20 +7,20 @@ use crate::balancer::{Client, Clients, Error, Pending, Trouble};
 use crate::cluster::{ClusterError, Session, only_reads, quote_text};
 use crate::server_error;
 
-/// The process list of one node, through a session of ours.
+/// Lists and kills the clients of one node through its process list.
 pub(crate) struct ProcessList<'a> {
     session: &'a mut Session,
     ours: Vec<u64>,
     monitors: Vec<String>,
-    /// By user: whether its connections are bystanders.
+    /// A cache, by user, of whether a drain can ignore the user's connections: read-only accounts and ignored users.
     bystanders: BTreeMap<String, bool>,
-    /// How many times InnoDB's transactions were asked for.
+    /// Counts the reads of `INNODB_TRX`, to give each query a unique text.
     asked: u64,
 }
 
 impl<'a> ProcessList<'a> {
-    /// The clients of the node that `session` is connected to: all but its own threads, replication, that session,
-    /// the connections `ours` and those of the users `monitors`. It needs the PROCESS privilege to see the others.
+    /// Lists all connections except the server's own threads, replication, `session` itself, the thread ids `ours` and the users
+    /// `monitors`. The account needs the PROCESS privilege to see them.
     pub(crate) fn new(session: &'a mut Session, ours: Vec<u64>, monitors: Vec<String>, ignored: &[String]) -> Self {
         let bystanders = ignored.iter().map(|user| (user.clone(), true)).collect();
         Self { session, ours, monitors, bystanders, asked: 0 }
@@ -86,8 +86,8 @@ impl<'a> ProcessList<'a> {
     }
 
     async fn close_those_still_idle(&mut self, idle: &[Client]) -> Result<usize, ClusterError> {
-        // The reading is younger than the list of clients. Whoever has run nothing since that list was therefore
-        // outside a transaction then and is now, and the server itself looks again right before it closes.
+        // The transaction list is newer than the client list, so a client whose query id is unchanged is outside a transaction.
+        // The server checks that id again right before the KILL.
         let Some(busy) = self.in_transaction().await? else { return Ok(0) };
         let mut closed = 0;
         for Client { id, query_id, .. } in idle.iter().filter(|client| !busy.contains(&client.id)) {
@@ -104,7 +104,7 @@ impl<'a> ProcessList<'a> {
         Ok(closed)
     }
 
-    /// A transaction or a statement that has run for some time may come to its end: it would lose more.
+    /// Kills the clients whose transaction or statement has only just begun. Longer ones may finish, since they would lose more.
     async fn close_those_in_short_transactions(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
         const LONG: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
         let long = self.session.query(LONG).await?.iter().map(|row| row.get(0)).collect::<Result<Vec<u64>, _>>()?;
@@ -119,7 +119,7 @@ impl<'a> ProcessList<'a> {
         for Client { id, .. } in clients {
             match self.session.query_all(&format!("KILL CONNECTION {id}")).await {
                 Ok(_) => closed += 1,
-                // One that is in the middle of a statement in TOI cannot be ended; it is counted again.
+                // A session in the middle of a TOI statement cannot be killed. The next sample counts it again.
                 Err(error) if is_not_ours_to_close(&error) => {}
                 Err(error) => return Err(error),
             }
@@ -132,8 +132,8 @@ impl<'a> ProcessList<'a> {
     }
 }
 
-/// The clients of a node that serves some past every balancer: those cannot be distinguished, so none is listed, and
-/// the proof rests on what the balancers count.
+/// An empty client list, for a node that also has clients which bypass the balancers. The process list cannot tell them apart, so
+/// the drain relies on the balancers' counts.
 pub(crate) struct Unlisted;
 
 impl Clients for Unlisted {
@@ -184,8 +184,8 @@ impl Clients for ProcessList<'_> {
     }
 }
 
-/// The connection has left meanwhile, or the account may not kill it. The plan asks for that right where the policy depends on
-/// it; without it the connection may still leave.
+/// Whether KILL failed because the connection is gone or the account may not kill it. The plan checks that privilege if the
+/// policy depends on it; without it, the connection may still leave by itself.
 fn is_not_ours_to_close(error: &ClusterError) -> bool {
     matches!(error.code(), Some(server_error::NO_SUCH_THREAD | server_error::KILL_DENIED_ERROR))
 }

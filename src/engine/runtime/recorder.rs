@@ -1,6 +1,6 @@
-//! Records how a run stands and what it has reported: for a view in this process, and in the journal for everybody else.
+//! Records a run's progress and events: for the live view in this process, and in the journal for other processes.
 //!
-//! Nothing here can hold a run up or end it. What cannot be seen or written down is missing from the record.
+//! Recording never delays or fails a run. What cannot be sampled or written is simply missing from the record.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -16,14 +16,14 @@ use crate::plan::check::Finding;
 use crate::report::track::{Board, Chunk, Leg, Meter, Note, Reading, note};
 use crate::run::Outcome;
 
-/// How often a run says how it stands, at first; one that takes hours does so less often.
+/// How often a run writes its status to the journal. The interval grows to `SAY_SELDOM` as the run gets longer.
 const SAY: Duration = Duration::from_secs(2);
 const SAY_SELDOM: Duration = Duration::from_secs(10);
-/// How long something may be waited for before a person is notified.
+/// How long a run may wait before a person is notified.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How many points make a part of the record.
+/// How many health samples are written to the journal together.
 const POINTS: usize = 10;
-/// How long points wait for others at most.
+/// The longest time that health samples are buffered before they are written.
 const KEEP: Duration = Duration::from_secs(60);
 
 /// Holds what a run has reported so far. Clones share it.
@@ -34,21 +34,21 @@ pub struct Recorder(Arc<Mutex<Inner>>);
 struct Inner {
     board: Board,
     meter: Meter,
-    /// The user who runs it; empty once it is written down.
+    /// The user who started the run; empty once that is in the journal.
     by: String,
     notes: Vec<Note>,
     checks: Vec<Finding>,
-    /// Since when the run's own small transaction has been at its commit.
+    /// When the journal write now in progress began. Its duration measures commit latency.
     committing: Option<Instant>,
     written: Option<Instant>,
     kept: Option<Instant>,
-    /// The site's command; empty where there is none.
+    /// The `[notify]` command; empty if there is none.
     notify: String,
-    /// The command whose run has not begun, and the site's command that is to hear of it.
+    /// The subcommand whose run has not begun yet, and the `[notify]` command to call if it fails before that.
     announced: Option<(&'static str, String)>,
-    /// Another run reports to the site how all of it began and ended.
+    /// The run is nested in another one, which sends the start and end notifications.
     part: bool,
-    /// What a person may have to see to, and since when.
+    /// What the run is waiting for, and since when. After [`PATIENCE`], a person is notified.
     waits: Option<(String, Instant)>,
 }
 
@@ -57,7 +57,7 @@ pub fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
-/// To the millisecond, which is what is kept.
+/// The current Unix time, rounded to the milliseconds that the record keeps.
 fn stamp() -> f64 {
     (now() * 1e3).round() / 1e3
 }
@@ -76,7 +76,7 @@ impl Inner {
         }
     }
 
-    /// Something is waited for. Other words for it, with other figures, begin no new wait.
+    /// Notes that the run is waiting. A new text for a wait in progress keeps its start time.
     fn waits(&mut self, text: String) {
         let since = self.waits.take().map_or_else(Instant::now, |(_, since)| since);
         self.waits = Some((text, since));
@@ -89,21 +89,21 @@ impl Inner {
 }
 
 impl Recorder {
-    /// `command` is about to begin a run. Should it end before, [`Recorder::not_begun`] says so.
+    /// Notes that `command` is about to begin a run, so that [`Recorder::not_begun`] can notify if it fails before.
     pub(crate) fn announce(&self, command: &'static str, settings: &Settings) {
         self.inner().announced = Some((command, settings.notify.clone()));
     }
 
-    /// The site has heard that the command has begun.
+    /// Notes that the start notification was sent elsewhere, so that [`Recorder::not_begun`] sends none.
     pub(crate) fn has_begun(&self) {
         self.inner().announced = None;
     }
 
-    /// The command has failed. If its run had not begun, the site hears of it here.
+    /// Sends the notification for a command that failed before its run began. Does nothing otherwise.
     pub(crate) fn not_begun(&self, failure: &Failure) {
         let Some((command, notify)) = self.inner().announced.take() else { return };
         let mut board = Board { command: command.to_owned(), title: "not begun".to_owned(), ..Board::default() };
-        // With what helps: whoever reads it was not there.
+        // Include the hints, because the recipient has not seen the terminal.
         let text = failure.to_string();
         board.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
         send(&notify, &message(News::Finished, &board, &text));
@@ -113,17 +113,17 @@ impl Recorder {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How the run stands.
+    /// A snapshot of the run's current status.
     pub(crate) fn board(&self) -> Board {
         self.inner().board.clone()
     }
 
-    /// What the checks before the run have found.
+    /// Stores the preflight findings for the run's record.
     pub fn checked(&self, findings: &[Finding]) {
         self.inner().checks = findings.to_vec();
     }
 
-    /// The nodes and the parts of a run that is about to begin.
+    /// Resets the record for a new run. `legs` are its planned segments: a node's turn, or a step on all nodes.
     pub(crate) fn begin(&self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
         let mut inner = self.inner();
         let (checks, announced) = (std::mem::take(&mut inner.checks), inner.announced.take());
@@ -132,23 +132,23 @@ impl Recorder {
         inner.board.begin(nodes, legs);
     }
 
-    /// The run is a part of something whose beginning and end the site hears of from others.
+    /// Marks the run as nested in another one, which sends the start and end notifications.
     pub(crate) fn is_part(&self) {
         self.inner().part = true;
     }
 
-    /// How long statements took in an earlier part of the run.
+    /// Restores the statement durations measured before the run was resumed.
     pub(crate) fn took(&self, took: Vec<(usize, f64)>) {
         self.inner().board.took = took;
     }
 
-    /// Takes in an event.
+    /// Updates the status and the record with an event, and sends notifications.
     pub(crate) fn event(&self, event: &Stamped) {
         let at = stamp();
         let mut inner = self.inner();
         if let Some(note) = note(event, at) {
             let last = inner.board.notes.back().is_some_and(|last| last.text == note.text);
-            // What is waited for is said now and then, and kept once.
+            // A waiting message is repeated periodically, but recorded only once.
             if !(last && matches!(event.event, Event::Waiting { .. })) {
                 inner.board.note(&note);
                 inner.notes.push(note);
@@ -177,7 +177,7 @@ impl Recorder {
         }
     }
 
-    /// A question to a person is open; `None` once it is answered.
+    /// Records that the run waits for the user's answer to `question`; `None` once it is answered.
     pub(crate) fn asks(&self, question: Option<&str>) {
         let mut inner = self.inner();
         inner.goes_on();
@@ -187,12 +187,12 @@ impl Recorder {
         }
     }
 
-    /// What a node said when it was last asked.
+    /// Stores the latest health sample of a node.
     pub(crate) fn reading(&self, node: &str, reading: Reading) {
         self.inner().meter.read(node, now(), reading);
     }
 
-    /// A second has passed.
+    /// Called once a second: closes that second's health sample, and notifies if a wait has lasted too long.
     pub(crate) fn second(&self) {
         let mut inner = self.inner();
         let millis = inner.committing.map_or(0, |since| millis(since.elapsed()));
@@ -209,7 +209,7 @@ impl Recorder {
         }
     }
 
-    /// Measures how long a small transaction of the run takes, which is what the application's take.
+    /// Times a small journal write of the run, as a measure of the application's commit latency.
     pub(crate) async fn timed<T>(&self, work: impl Future<Output = T>) -> T {
         let began = Instant::now();
         self.inner().committing = Some(began);
@@ -220,7 +220,7 @@ impl Recorder {
         done
     }
 
-    /// How the run stands and the next part of its record, when it is time to write them down.
+    /// The status and the next batch of the record, if it is time to write them. `last` forces both.
     fn due(&self, last: bool) -> Option<(Board, Option<Chunk>)> {
         let mut inner = self.inner();
         let since = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.elapsed());
@@ -243,7 +243,7 @@ impl Recorder {
         Some((inner.board.clone(), chunk))
     }
 
-    /// Writes down what is due. `number` is that of the next part.
+    /// Writes the status and the record to the journal if they are due. `number` is the sequence number of the next batch.
     pub(crate) async fn write(&self, journal: &mut Journal, run: &str, number: &mut u64, last: bool) {
         let Some((board, chunk)) = self.due(last) else { return };
         let now = serde_json::to_string(&board).unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::plan::seconds;
 pub(super) struct Replicas(Vec<(Node, Option<Session>)>);
 
 impl Replicas {
-    /// Those that are named, or else those that are connected to a node now.
+    /// The replicas in `named`, or if that is empty, those now connected to any node.
     pub(super) async fn find(connector: &Connector, named: &[String]) -> Result<Self, ClusterError> {
         let mut names = named.to_vec();
         if named.is_empty() {
@@ -33,10 +33,7 @@ impl Replicas {
         self.0.iter().map(|(node, _)| node.name.as_str()).collect()
     }
 
-    /// Why the run must wait for one of them, in words that stay the same meanwhile.
-    ///
-    /// # Errors
-    /// When one cannot be asked.
+    /// Describes the first replica that lags more than `limit` or does not replicate. The text is stable while the lag lasts.
     pub(super) async fn behind(
         &mut self,
         connector: &Connector,

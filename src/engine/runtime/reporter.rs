@@ -12,12 +12,12 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
 use crate::run::Outcome;
 
-/// How often it is repeated that the run still waits for the same thing.
+/// The interval at which an unchanged waiting message is repeated.
 const WAITING_AGAIN: Duration = Duration::from_secs(10);
 
-/// Whoever a run reports to.
+/// The receiver of a run's events, such as the terminal.
 pub trait Listener: EventSink {
-    /// The recorder that it reads the run's state from. Without one, the run has its own.
+    /// The recorder from which the listener reads the run's status. The default is a new one that only the run uses.
     fn recorder(&self) -> Recorder {
         Recorder::default()
     }
@@ -35,7 +35,7 @@ pub(crate) struct Reporter<'a> {
     sink: Rc<RefCell<&'a mut dyn Listener>>,
     run: String,
     started: Instant,
-    /// What the run was last said to wait for, and when.
+    /// The last waiting message, and when it was reported.
     waiting: Option<(String, Instant)>,
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
     );
 }
 
-/// Listens to nothing.
+/// A listener that discards all events.
 pub(crate) struct NoSink;
 
 impl EventSink for NoSink {

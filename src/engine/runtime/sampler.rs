@@ -1,4 +1,4 @@
-//! Asks each node once a second how it does, over one session that stays open for as long as the run.
+//! Samples each node's write rate, apply queue and flow control once a second, over one session that lasts for the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,24 +13,24 @@ use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::report::track::Reading;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// How long a node that did not answer is left alone.
+/// The pause before reconnecting to a node that did not answer.
 const LATER: Duration = Duration::from_secs(5);
 /// How long the end of a run waits for the sessions to be closed politely.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// What each node is asked. `SESSION_STATUS` has the same values of Galera, and the server sums up no other session for it.
+/// The sampling query. `SESSION_STATUS` has the same Galera values as the global table, and spares summing over all sessions.
 pub const COUNTERS: &str = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN \
     ('WSREP_REPLICATED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_FLOW_CONTROL_PAUSED_NS')";
 
-/// The sessions, so that a drain does not take them for clients.
+/// The thread ids of the sampling sessions, so that a drain does not count them as clients.
 #[derive(Debug, Default)]
 struct Sessions {
     threads: BTreeMap<String, u64>,
-    /// No new session is made with these nodes.
+    /// The drained nodes, to which no new sampling session may be opened.
     closed: BTreeSet<String>,
 }
 
-/// The tasks that ask.
+/// The background tasks that sample the nodes' health.
 #[derive(Debug)]
 pub(crate) struct Sampler {
     sessions: Arc<Mutex<Sessions>>,
@@ -39,7 +39,6 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
-    /// Begins to ask every node.
     pub(crate) fn start(connector: &Connector, recorder: &Recorder) -> Self {
         let (stop, stopped) = watch::channel(false);
         let sessions = Arc::default();
@@ -55,20 +54,18 @@ impl Sampler {
         Self { sessions, stop, tasks }
     }
 
-    /// The thread of the session with a node that is about to be drained. There will be no other one until the node is
-    /// let in again.
+    /// Stops new sampling sessions to a node that is being drained, until `let_in`. Returns the current session's thread id.
     pub(crate) fn keep_out(&self, node: &str) -> Option<u64> {
         let mut sessions = lock(&self.sessions);
         sessions.closed.insert(node.to_owned());
         sessions.threads.get(node).copied()
     }
 
-    /// The node is back in service.
+    /// Allows new sampling sessions to a node that is back in rotation.
     pub(crate) fn let_in(&self, node: &str) {
         lock(&self.sessions).closed.remove(node);
     }
 
-    /// Ends the sessions.
     pub(crate) async fn stop(mut self) {
         let _ = self.stop.send(true);
         let deadline = Instant::now() + FAREWELL;
@@ -88,7 +85,7 @@ fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
     sessions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Ends a second of the record after the other until it is stopped.
+/// Ticks the recorder once a second until stopped.
 async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
     let mut seconds = interval(EVERY);
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -100,7 +97,7 @@ async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
     }
 }
 
-/// Asks one node until it is stopped.
+/// Samples one node until stopped, reconnecting after errors.
 async fn ask(
     connector: Connector,
     node: Node,
@@ -112,7 +109,7 @@ async fn ask(
         let may = !lock(&sessions).closed.contains(&node.name);
         let session = if may { connector.observer(&node).await.ok() } else { None };
         if let Some(mut session) = session {
-            // A drain may have begun meanwhile, which knows nothing of this session.
+            // Check again after connecting: a drain may have begun meanwhile, and would take this session for a client.
             let known = {
                 let mut sessions = lock(&sessions);
                 let may = !sessions.closed.contains(&node.name);
@@ -135,7 +132,6 @@ async fn ask(
     }
 }
 
-/// What a node counts.
 struct Counters {
     at: Instant,
     writes: u64,
@@ -193,7 +189,7 @@ mod tests {
 
     use super::*;
 
-    /// Each run would take up to a second longer.
+    /// Otherwise each run would take up to a second longer.
     #[tokio::test]
     async fn the_end_waits_for_no_full_second() {
         let (stop, stopped) = watch::channel(false);

@@ -9,17 +9,14 @@ use tokio::sync::{Notify, watch};
 
 use crate::failure::Failure;
 
-/// The signals that ask to stop. From its making on they no longer end the process by themselves.
+/// Listens for SIGINT, SIGTERM and SIGHUP. Once this exists, they no longer terminate the process.
 pub struct Signals {
     streams: Vec<(Signal, unix::Signal)>,
     last: Option<Signal>,
 }
 
 impl Signals {
-    /// Listens from now on. A SIGHUP that is ignored stays so.
-    ///
-    /// # Errors
-    /// When the system does not let us.
+    /// Installs the signal handlers. SIGHUP stays ignored if it was, as under `nohup`.
     pub fn listen() -> Result<Self, Failure> {
         let signals = [SIGINT, SIGTERM].into_iter().chain((!ignores_hangup()).then_some(SIGHUP));
         let streams = signals
@@ -29,24 +26,24 @@ impl Signals {
         Ok(Self { streams, last: None })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) {
         let next = self.streams.iter_mut().map(|(_, stream)| Box::pin(stream.recv()));
         let (_, which, _) = futures_util::future::select_all(next).await;
         self.last = Some(self.streams[which].0);
     }
 
-    /// Whether one has come so far, whoever waited for it.
+    /// Whether a signal has been received so far.
     pub fn heard(&self) -> bool {
         self.last.is_some()
     }
 
-    /// Whether the last one says that the terminal has gone. Nobody has asked to end a statement then.
+    /// Whether the last signal was SIGHUP. A closed terminal is no request to kill a running statement.
     pub(crate) fn is_hangup(&self) -> bool {
         self.last == Some(SIGHUP)
     }
 
-    /// The last one as the cause of a stop, in a sentence.
+    /// A sentence that names the last signal as the cause of a stop.
     pub(crate) fn cause(&self) -> String {
         match self.last {
             Some(SIGHUP) => "Stopped by SIGHUP: the terminal was closed. `--detach` keeps a run going.",
@@ -64,7 +61,7 @@ pub(crate) fn ignores_hangup() -> bool {
     mask.is_some_and(|mask| mask & (1 << (SIGHUP as u32 - 1)) != 0)
 }
 
-/// How a checkpoint learns that the terminal has gone. Clones share it.
+/// Tells the next checkpoint that the terminal was closed (SIGHUP). Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Hangup(Rc<OnceCell<String>>);
 
@@ -78,7 +75,7 @@ impl Hangup {
     }
 }
 
-/// How a checkpoint has the loop around it stop the run. Clones share it.
+/// Lets a checkpoint ask the run's main loop to stop. Clones share the request.
 #[derive(Clone, Default)]
 pub(crate) struct Halt(Rc<watch::Sender<Option<String>>>);
 
@@ -87,18 +84,16 @@ impl Halt {
         self.0.send_replace(Some(cause));
     }
 
-    /// Ends with the cause, once there is one.
+    /// Waits until a halt is requested, and returns its cause.
     pub(crate) async fn asked(&self) -> String {
         let _ = self.0.subscribe().wait_for(Option::is_some).await;
         self.0.send_replace(None).unwrap_or_default()
     }
 }
 
-/// How an action learns that the user asked to stop, where dropping it would leave something behind: a balancer that was asked
-/// half of what it should, or a statement that runs on.
+/// A stop request for an action that is not cancel-safe: dropping it could leave a balancer half-changed or a statement running.
 #[derive(Default)]
 pub(crate) struct Stop {
-    /// Whether it was asked for.
     pub(crate) is_asked: Cell<bool>,
     wake: Notify,
 }
@@ -109,7 +104,7 @@ impl Stop {
         self.wake.notify_one();
     }
 
-    /// Ends once it is asked for.
+    /// Waits until a stop is requested.
     pub(crate) async fn asked(&self) {
         self.wake.notified().await;
     }

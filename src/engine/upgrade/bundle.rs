@@ -1,4 +1,4 @@
-//! What a node was like, in files that can be sent to support.
+//! Support bundles: JSON files with a node's variables, status, schema fingerprints and error log during an upgrade.
 
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::schema_fingerprint::Fingerprints;
 /// Variables that may hold secrets.
 const SECRET: &[&str] = &["wsrep_sst_auth", "ssl_passphrase", "password", "secret"];
 
-/// The folder of one run.
+/// The folder that holds the support files of one upgrade run.
 pub(super) struct Bundle {
     dir: PathBuf,
 }
@@ -57,7 +57,7 @@ impl Bundle {
             "log": tail.into_iter().rev().collect::<Vec<_>>(),
             "log_unread": log.as_ref().err(),
         });
-        // A log may show what is in the data.
+        // Only the owner may read the folder, because an error log can contain row data.
         let written = std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)

@@ -14,13 +14,13 @@ use crate::failure::sentence;
 use crate::plan::AfterDrainTimeout;
 use crate::upgrade::StepResult;
 
-/// How long a balancer that is being reloaded or restarted may be out of sight.
+/// How long a balancer may be unreachable, as during a reload or restart.
 const UNSEEN: Duration = Duration::from_secs(10);
-/// How often it is asked meanwhile.
+/// The retry interval for an unreachable balancer.
 const EVERY: Duration = Duration::from_millis(250);
 
 impl Runner<'_> {
-    /// The node leaves the load balancers, and its sessions with it.
+    /// Drains the node in all balancers, and waits for its sessions to end.
     pub(super) async fn drain(&mut self, name: &str) -> StepNote {
         if self.run.fleet.labels().next().is_none() {
             self.hint(name, "There is no load balancer; its clients will see the server stop.");
@@ -29,7 +29,7 @@ impl Runner<'_> {
         let begun = Instant::now();
         let mut saved = match self.snapshot(name).await? {
             Some(saved) => {
-                // It was drained by an earlier attempt. What was true of the others then need not be true now.
+                // An earlier attempt has drained the node. Check again that the other nodes can do without it.
                 self.run.fleet.spare(name).await.map_err(|error| error.to_string())?;
                 saved
             }
@@ -43,7 +43,7 @@ impl Runner<'_> {
         drain::drain(&self.run, &saved).await.map_err(|error| error.to_string())?;
         self.held = Some(name.to_owned());
         let policy = &self.settings.policy;
-        // The process list does not show which clients came through a balancer. The balancers count theirs.
+        // If some clients bypass the balancers, the process list cannot tell them apart, so only the balancers' counts are used.
         let unlisted = self.run.fleet.consent().is_some();
         let mut session = if unlisted {
             self.hint(name, "Clients that do not come through a load balancer will see the server stop.");
@@ -72,8 +72,8 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Sees that the drain still holds, and sets it again where a balancer has lost it: a reload or a restart forgets
-    /// it, and clients would meet an unverified server. `answers` says whether the node's server does.
+    /// Checks the drain, and sets it again if a balancer's reload or restart has lost it: clients would reach an unverified
+    /// server. `answers` says whether the node's server is up.
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
         let begun = Instant::now();
         while let Some(saved) = self.saved(name) {
@@ -94,8 +94,7 @@ impl Runner<'_> {
                     break;
                 }
                 Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => sleep(EVERY).await,
-                // To some a server that does not answer is down, and down is all that they say of it. It is looked at
-                // again as soon as it is back.
+                // Some balancers report a stopped server only as down, not as drained. Check again once it is back.
                 Err(error) if error.trouble == Trouble::NotObeyed && !answers => {
                     self.hint(name, format!("It is unknown whether it is still drained while it is down: {error}"));
                     break;
@@ -111,7 +110,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// The node is back in the load balancers.
+    /// Puts the upgraded node back in rotation.
     pub(super) async fn admit(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
         match self.snapshot(name).await? {
@@ -133,9 +132,9 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// A node whose server runs as before goes back into service.
+    /// Puts a node back in rotation whose turn was abandoned before its server stopped.
     pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
-        // What can be put back is put back, even where one of the balancers is out of sight.
+        // If a balancer is unreachable, use the saved state, so that the others are still restored.
         let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved(node));
         if let Some(saved) = saved {
             self.touched = true;
@@ -150,14 +149,14 @@ impl Runner<'_> {
         StepResult::Done { note: String::new(), seconds_milli: 0 }
     }
 
-    /// Otherwise a later attempt would take what was before this drain for what was before its own.
+    /// Clears the node's saved balancer state from the journal, so that a later drain does not mistake it for its own.
     async fn forget(&mut self, node: &str) {
         if let Err(why) = self.remember(node, BALANCERS, Value::Null).await {
             self.hint(node, format!("Its return could not be written to the journal: {why}"));
         }
     }
 
-    /// What the balancers said of the node before it was drained, with what has come into the configuration since.
+    /// The node's balancer state from before its drain, extended by balancers that were configured since.
     async fn snapshot(&mut self, name: &str) -> Result<Option<FleetSaved>, String> {
         let Some(saved) = self.saved(name) else { return Ok(None) };
         let extended = self.run.fleet.extend(&saved).await.map_err(|error| error.to_string())?;

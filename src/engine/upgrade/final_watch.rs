@@ -1,4 +1,4 @@
-//! After the last node: a look at the whole cluster for a while.
+//! Monitors the whole cluster for a while after the last node is upgraded.
 
 use std::time::{Duration, Instant};
 
@@ -11,16 +11,16 @@ use crate::plan::check::faults;
 use crate::plan::facts::{NodeObservation, seen_node, seen_nodes};
 use crate::upgrade::{Severity, StepResult, read_log};
 
-/// How often the cluster is looked at.
+/// The interval for sampling the cluster during the final watch.
 const EVERY: Duration = Duration::from_secs(2);
-/// Flow control that is worth a word, as a part of the time.
+/// The fraction of time paused by flow control above which the report mentions it.
 const MUCH_FLOW_CONTROL: f64 = 0.02;
 
 impl Runner<'_> {
     /// Watches flow control, queues and logs, and says at the end what was seen. With no time to watch this is one
     /// last look.
     pub(super) async fn watch(&mut self, time: Duration) -> StepResult {
-        // What is watched is the cluster as it will be.
+        // Restore the timers first, so that the cluster is watched in its final configuration.
         self.restore_timers().await;
         let begun = Instant::now();
         let first = match self.wait_healthy().await {

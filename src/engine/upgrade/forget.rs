@@ -34,7 +34,7 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     Ok(Some(found.run.id))
 }
 
-/// The first thing that is not as it should be.
+/// The first reason why the upgrade cannot be closed: an unhealthy node, one out of rotation, or timers not restored.
 async fn wrong(
     nodes: &[NodeObservation],
     fleet: &Fleet,

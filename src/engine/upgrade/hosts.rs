@@ -1,4 +1,4 @@
-//! The commands of an upgrade, bound to the nodes' hosts: the site's own, or else those of `host.sh`.
+//! Runs the upgrade's commands on the nodes' hosts: those configured in `[upgrade]`, or else the defaults in `host.sh`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use crate::failure::Failure;
 use crate::host::{Finished, Output, Shell, Template, Values, quote};
 use crate::upgrade::JOIN_OPTIONS;
 
-/// How long a command that only looks may take.
+/// The timeout for a host command that only reads.
 const LOOK: Duration = Duration::from_secs(30);
-/// What is done where the site has no command.
+/// The script with the default for each command that is not configured.
 const SCRIPT: &str = include_str!("host.sh");
 /// How much of an error log is read, in bytes.
 const LOG_BYTES: u64 = 2_000_000;
@@ -29,11 +29,11 @@ pub(super) enum Command {
     Log,
 }
 
-/// All commands, and the way to the hosts.
+/// The upgrade's commands, and the remote shell that runs them on each node's host.
 #[derive(Debug)]
 pub(super) struct Hosts {
     shell: Shell,
-    /// Those that the site has given.
+    /// The commands that are configured in `[upgrade]`.
     commands: BTreeMap<Command, Template>,
     hosts: BTreeMap<String, String>,
     version: String,
@@ -88,33 +88,33 @@ impl Hosts {
         })
     }
 
-    /// `{version}` stands for this from now on.
+    /// Sets the value of the `{version}` placeholder.
     pub(super) fn set_version(&mut self, version: &str) {
         version.clone_into(&mut self.version);
     }
 
-    /// Whether the start command hands the returning node its options.
+    /// Whether the start command passes `{join_options}` to the server.
     pub(super) fn start_takes_join_options(&self) -> bool {
         self.commands.get(&Command::Start).is_none_or(Template::takes_join_options)
     }
 
-    /// `{join_options}` stands for nothing from now on.
+    /// Makes the `{join_options}` placeholder empty.
     pub(super) fn without_join_options(&mut self) {
         self.join_options = "";
     }
 
-    /// Whether the host's own package manager installs. A site that installs in its own way has the files where it wants them, so
-    /// nothing else is assumed of its packages.
+    /// Whether the host's package manager installs the server. With a custom `install` command, nothing is assumed about
+    /// packages.
     pub(super) fn uses_packages(&self) -> bool {
         !self.commands.contains_key(&Command::Install)
     }
 
-    /// Whether the site has given that command.
+    /// Whether this command is configured in `[upgrade]`.
     pub(super) fn is_given(&self, command: Command) -> bool {
         self.commands.contains_key(&command)
     }
 
-    /// Whether there is such a command, the site's or ours.
+    /// Whether this command exists, configured or by default.
     pub(super) fn has(&self, command: Command) -> bool {
         self.template(command).is_some_and(|template| !template.is_empty())
     }
@@ -134,24 +134,23 @@ impl Hosts {
         self.commands.get(&command).cloned().or_else(own)
     }
 
-    /// Runs one of the commands.
     pub(super) async fn run(&self, node: &str, command: Command, see: impl FnMut(&Output)) -> Finished {
         let template = self.template(command).unwrap_or_else(|| Template::literal(""));
         let limit = match command {
             Command::Offered | Command::Log => LOOK,
-            // A service manager comes back once the node has its state transfer.
+            // A service manager returns only after the node's state transfer.
             Command::Start => self.join_limit,
             _ => self.limit,
         };
         self.shell.run(&template, self.values(node), limit, see).await
     }
 
-    /// Runs an action of `host.sh` that only tries something.
+    /// Runs a dry-run action of `host.sh`.
     pub(super) async fn try_out(&self, node: &str, arguments: &[&str]) -> Finished {
         self.shell.run(&script(arguments), self.values(node), self.limit, |_| {}).await
     }
 
-    /// The end of the node's error log. `log_error` is what the server said of it when it last answered.
+    /// The end of the node's error log. `log_error` is that variable's value when the server last answered.
     pub(super) async fn log(&self, node: &str, log_error: Option<&str>) -> Result<String, String> {
         let finished = if self.has(Command::Log) {
             self.run(node, Command::Log, |_| {}).await
@@ -168,7 +167,7 @@ impl Hosts {
         if finished.succeeded() { Ok(finished.stdout()) } else { Err(finished.why()) }
     }
 
-    /// Runs a command of ours that only looks.
+    /// Runs a read-only shell command on a node's host.
     pub(super) async fn query_host(&self, node: &str, command: String) -> Finished {
         self.shell.run(&Template::literal(command), self.values(node), LOOK, |_| {}).await
     }
@@ -191,7 +190,7 @@ mod tests {
     use super::*;
     use crate::config::{ConnectionArgs, Environment};
 
-    /// What each command ends with on a host.
+    /// The tail of each resulting shell command, for this `[upgrade]` configuration.
     fn commands(configuration: &str) -> Vec<String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, format!("[upgrade]\n{configuration}")).unwrap();

@@ -47,23 +47,18 @@ use survey::Survey;
 /// The options of the command line.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// `--to`.
     pub to: Option<String>,
-    /// `--rollback`.
     pub rollback: bool,
-    /// `--restart`.
     pub restart: bool,
-    /// `--accept`.
     pub accept: Vec<String>,
     /// `--confirm-each`: how the operator is asked.
     pub confirm: Option<Confirm>,
-    /// `--watch`; a run that goes on without it watches as long as first requested.
+    /// `--watch`. If a resumed run omits it, the original duration applies.
     pub watch: Option<Duration>,
-    /// `--gone-balancer`.
     pub gone: Vec<String>,
-    /// `--window`, `--hold-before` and `--max-replica-lag` of a run that begins.
+    /// `--window`, `--hold-before` and `--max-replica-lag`, for a new run.
     pub pacing: Pacing,
-    /// `--ignore-window` of a run that goes on.
+    /// `--ignore-window`, for a resumed run.
     pub ignore_window: bool,
 }
 
@@ -79,7 +74,7 @@ pub struct Upgrader<'a> {
 }
 
 impl<'a> Upgrader<'a> {
-    /// Reads the commands. Nothing is changed.
+    /// Parses the configured host commands and opens the balancers. Changes nothing.
     ///
     /// # Errors
     /// When the configuration cannot be used (exit 2), or the nodes are pods (exit 3).
@@ -116,9 +111,6 @@ impl<'a> Upgrader<'a> {
     }
 
     /// The run that is open, of whatever kind.
-    ///
-    /// # Errors
-    /// When the journal cannot be read.
     pub(crate) async fn open_run(&self) -> Result<Option<OpenRun>, ClusterError> {
         open_run(&self.connector, self.settings).await
     }
@@ -143,7 +135,7 @@ impl<'a> Upgrader<'a> {
         }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
             around.half_done = left_open(&survey.record, &run_nodes(run));
-            // A rollback goes on with the run that it takes back.
+            // A rollback takes over the open run, so that run is no obstacle.
             if options.rollback {
                 around.open_run = Ok(None);
             }
@@ -151,8 +143,7 @@ impl<'a> Upgrader<'a> {
         Ok(crate::upgrade::make(&survey.nodes, &around, &target, direction, &options.accept))
     }
 
-    /// Upgrades, or takes back. `agree` sees the plan and the cluster's name before anything is changed. Returns the
-    /// report for people.
+    /// Runs the upgrade or its rollback, and returns the report. `agree` gets the plan and the cluster's name before any change.
     ///
     /// # Errors
     /// A refusal (exit 3 or 4), or how the run stopped (5, 6 or 7).
@@ -185,7 +176,7 @@ impl<'a> Upgrader<'a> {
                 Failure::refused("The open upgrade was finished by somebody else meanwhile. Nothing was changed.")
                     .next("schema upgrade status")
             })?;
-            // What its balancers said before is still needed; where its nodes stood is in the new plan.
+            // Keep only the notes, such as the saved balancer state. The new plan already says where each node stands.
             let (_, record) = read_body(found.last.map(|(.., body)| body));
             if let Err(error) = self.balancers_of(&record, &options.gone) {
                 return Err(writer.leave_open(&found.run, error).await);
@@ -201,7 +192,7 @@ impl<'a> Upgrader<'a> {
         self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
 
-    /// Goes on with the upgrade that stopped. `agree` gets what it is, and the cluster's name, before anything is changed.
+    /// Resumes the stopped upgrade. `agree` gets its description and the cluster's name before any change.
     ///
     /// # Errors
     /// As [`Upgrader::run`]; also when there is none (exit 3).
@@ -245,8 +236,8 @@ impl<'a> Upgrader<'a> {
         self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
 
-    /// Sees that this configuration has every balancer that a node of the run is out of, but those that exist no more.
-    /// One that came since is drained as well, and needs no word here.
+    /// Checks that every balancer in which the run has drained a node is still configured, or declared `gone`. Balancers added
+    /// since need no check: they are drained too.
     fn balancers_of(&mut self, record: &[Entry], gone: &[String]) -> Result<(), Error> {
         let nodes = self.connector.nodes().iter();
         let saved = nodes.filter_map(|node| serde_json::from_value(note(record, &node.name, BALANCERS)?.clone()).ok());
@@ -277,9 +268,6 @@ impl<'a> Upgrader<'a> {
 }
 
 /// What the journal says of the newest upgrade, for `schema upgrade status`.
-///
-/// # Errors
-/// When the journal cannot be read (exit 4).
 pub async fn status(connector: &Connector, settings: &Settings) -> Result<Option<Value>, Failure> {
     let mut journal = crate::cluster::journal::Journal::new(connector.clone(), &settings.journal.database);
     if !journal.exists().await? {
@@ -337,7 +325,7 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
             return Ok(newest);
         }
         let asked = Target::parse(text).map_err(|why| Failure::usage(format!("--to: {why}.")))?;
-        // The package's own spelling is what a package manager wants to hear.
+        // Prefer the offered package's spelling of the version, which the package manager expects.
         let offered = survey.around.offered.values().filter_map(|text| Target::parse(text).ok());
         let same = offered
             .into_iter()
@@ -374,10 +362,7 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
     }
 }
 
-/// The failure that a plan with obstacles ends with.
-///
-/// # Errors
-/// Always, when there is an obstacle.
+/// Fails if the upgrade plan has obstacles, listing each of them.
 pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
     let code = match plan.verdict() {
         Verdict::Passed | Verdict::Limited | Verdict::Warned => return Ok(()),
@@ -403,7 +388,7 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
     report_without_run(finished(Outcome::without_run(code).into(), code, text, Map::new()), sink);
 }
 
-/// Whether a step takes the node's server away from its clients.
+/// Whether the node is out of service during this step.
 fn takes_out(step: Step) -> bool {
     (Step::Drain..=Step::CatchUp).contains(&step)
 }

@@ -9,7 +9,7 @@ use crate::plan::facts::{NodeObservation, seen_node};
 use crate::upgrade::Inventory;
 use crate::verify::SYSTEM_DATABASES;
 
-/// Gives every node its rates since an earlier look, `apart` ago.
+/// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
 pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
     for node in nodes {
         if let (Ok(now), Some(before)) = (&mut node.facts, seen_node(earlier, &node.node)) {
@@ -41,7 +41,7 @@ pub(super) async fn plugins(connector: &Connector, node: &Node) -> Result<Vec<St
         .await
 }
 
-/// Reads the [`Inventory`].
+/// Reads what matters for a change of series: versioned tables, newly reserved names, plugins and variables.
 pub(super) async fn inventory(connector: &Connector, node: &Node) -> Result<Inventory, ClusterError> {
     let of_users = format!("table_schema NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
     let words = newly_reserved().map(quote_text).collect::<Vec<_>>().join(", ");
@@ -71,7 +71,6 @@ pub(super) struct Everything {
     pub(super) status: BTreeMap<String, String>,
 }
 
-/// Reads [`Everything`].
 pub(super) async fn everything(connector: &Connector, node: &Node) -> Result<Everything, ClusterError> {
     let read = async |session: &mut Session| {
         Ok(Everything {

@@ -7,11 +7,12 @@ use super::steps::StepNote;
 use crate::event::UpgradeEvent;
 use crate::host::Outcome;
 
-/// How `host.sh` says that it cannot check something on this host.
+/// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
 
 impl Runner<'_> {
-    /// Before the first node stops, all hosts are prepared: a fault on the last one would leave the versions mixed.
+    /// Prepares the node's host. Before the first node stops, prepares all hosts: a failure on the last one would leave mixed
+    /// versions.
     pub(super) async fn prepare(&mut self, name: &str) -> StepNote {
         if self.hosts.uses_packages() && !self.touched {
             let turns = self.plan.turns();
@@ -50,7 +51,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Has the server that is to start read the configuration.
+    /// Has the target server version parse the node's configuration, while the old server still runs.
     async fn try_configuration(&self, name: &str) -> Result<(), String> {
         let unchecked =
             |why: &str| self.hint(name, format!("Its configuration is checked only after its stop: {why}."));
@@ -69,7 +70,7 @@ impl Runner<'_> {
         if !tried.succeeded() {
             return Err(tried.why());
         }
-        // The provider is loaded only by a real start, and that fails on an option which it does not know.
+        // Check provider options by name: only a real start loads the provider, and it fails on an unknown option.
         let Ok(facts) = self.look_at(name).await.facts else { return Ok(()) };
         let printed = tried.stdout();
         let options = printed.lines().find_map(|line| line.strip_prefix("provider-options=")).unwrap_or_default();

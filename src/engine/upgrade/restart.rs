@@ -14,17 +14,18 @@ use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeState, seen_nodes};
 use crate::upgrade::{End, Join, LogReading, Severity, read_log, was_shut_down};
 
-/// How often a server that starts or stops is looked at.
+/// The interval for polling a server that starts or stops.
 const EVERY: Duration = Duration::from_millis(100);
-/// How often the error log is read meanwhile: that is a command on a host.
+/// The interval for reading the error log. It is longer, because each read runs a command on the host.
 const LOG_EVERY: Duration = Duration::from_secs(2);
-/// How long the log of a server that has ended for good may take to be complete.
+/// How long the error log of an ended server must stay unchanged before its start counts as failed.
 const GONE_FOR_GOOD: Duration = Duration::from_secs(4);
 /// How long the other nodes may take to see that a node has left.
 const OTHERS_SEE: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
-    /// The server stops cleanly. Where none answers, one that is starting or waits for a state transfer is stopped too.
+    /// Stops the server cleanly. The stop command runs even if it does not answer: it may be starting, or awaiting a state
+    /// transfer.
     pub(super) async fn stop(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         if let Ok(facts) = &node.facts {
@@ -51,7 +52,7 @@ impl Runner<'_> {
             }
             self.hint(name, format!("{why} Its server has already stopped."));
         }
-        // A command that only asks for the stop comes back early.
+        // The stop command may return before the server has stopped.
         while self.look_at(name).await.facts.is_ok() {
             if begun.elapsed() > limit {
                 return Err(format!("{name} still answers after its stop command."));
@@ -66,7 +67,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The others must have seen it leave, or its return meets a cluster that still counts it.
+    /// Waits until the other nodes are healthy and no longer count the stopped node, which must happen before it rejoins.
     async fn wait_left(&self, name: &str) -> Result<(), String> {
         let begun = Instant::now();
         loop {
@@ -88,12 +89,12 @@ impl Runner<'_> {
         }
     }
 
-    /// The binaries are replaced.
+    /// Installs the target version on the stopped node. Skipped for a plain restart.
     pub(super) async fn install(&mut self, name: &str) -> StepNote {
         if self.plan.target.restart {
             return Ok(String::new());
         }
-        // Replacing the files of a running server is how crashes are made.
+        // Replacing the files of a running server can crash it.
         if self.look_at(name).await.facts.is_ok() || self.end_of(name, None).await == End::Lives {
             return Err(format!("The server of {name} runs again: somebody has started it."));
         }
@@ -107,7 +108,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The configuration is adapted and checked.
+    /// Runs the `configure` and `check_config` commands, if there are any.
     pub(super) async fn configure(&mut self, name: &str) -> StepNote {
         for (command, what) in [(Command::Configure, "configure"), (Command::CheckConfig, "check_config")] {
             if !self.hosts.has(command) {
@@ -126,9 +127,9 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The server starts. A service manager may only come back once the node has joined, so progress is shown here too.
+    /// Starts the server. A service manager may return only after the node has joined, so progress is reported here too.
     pub(super) async fn start(&mut self, name: &str) -> StepNote {
-        // Again, for a run that goes on here.
+        // Shorten the timers again, in case the run was resumed at this step.
         self.shorten_timers().await?;
         let begun = Instant::now();
         let finished = {
@@ -151,7 +152,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The node has what it had missed and belongs to the cluster again.
+    /// Waits until the node has had its state transfer and rejoined the cluster. Returns the kind of transfer.
     pub(super) async fn join(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
         let mut read_at = Instant::now();
@@ -208,7 +209,7 @@ impl Runner<'_> {
         Ok(how.to_owned())
     }
 
-    /// The system tables are brought to the version.
+    /// Upgrades the system tables to the new version. Skipped for a plain restart.
     pub(super) async fn upgrade_tables(&mut self, name: &str) -> StepNote {
         if self.plan.target.restart {
             return Ok(String::new());
@@ -225,7 +226,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Runs one of the site's commands and passes on what it prints.
+    /// Runs a host command, and reports its output lines as events.
     pub(super) async fn command(&self, name: &str, command: Command) -> Finished {
         self.hosts
             .run(name, command, |Output { error, line }| {

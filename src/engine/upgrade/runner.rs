@@ -36,7 +36,6 @@ pub(super) const BEFORE: &str = "before";
 /// The note that holds the objects in which a node differed from the others already before.
 pub(super) const DIFFERED: &str = "differed";
 
-/// One run.
 pub(super) struct Runner<'a> {
     pub(super) settings: &'a Settings,
     pub(super) connector: &'a Connector,
@@ -44,9 +43,9 @@ pub(super) struct Runner<'a> {
     pub(super) hosts: &'a Hosts,
     pub(super) plan: UpgradePlan,
     pub(super) bundle: Bundle,
-    /// The last look at all nodes, for rates.
+    /// The last observation of all nodes and its time, as the baseline for rates.
     pub(super) last_look: Option<(Instant, Vec<NodeObservation>)>,
-    /// How long the last node was away.
+    /// How long the previously upgraded node was out of the cluster.
     pub(super) away: Option<Duration>,
     pub(super) stopped_at: Option<Instant>,
     /// The node whose drain this process has set, or seen to hold.
@@ -57,22 +56,22 @@ pub(super) struct Runner<'a> {
     pub(super) touched: bool,
     /// The node whose step has failed.
     failed_at: Option<String>,
-    /// Becomes 1 with the first signal and 2 with the second.
+    /// The number of stop signals received. The first stops at a safe point, the second at once.
     pub(super) signals: watch::Receiver<u8>,
     /// The last signal as the cause of a stop.
     cause: watch::Receiver<String>,
     pacer: Pacer,
     record: Vec<Entry>,
-    /// By node and step, in seconds.
+    /// The duration of each step, by node, in seconds.
     seconds: BTreeMap<String, BTreeMap<&'static str, f64>>,
-    /// By node: how it came back.
+    /// The kind of state transfer by which each node rejoined.
     pub(super) joins: BTreeMap<String, String>,
     pub(super) watched: Option<String>,
 }
 
-/// Why the loop ended before the machine did.
+/// Why the run ended before its state machine finished.
 enum Broken {
-    /// The second signal.
+    /// The user sent a second stop signal.
     Aborted,
     Journal(JournalError),
 }
@@ -153,7 +152,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits at the checkpoint before a node's turn, and then asks, where somebody wants to be asked.
+    /// Waits at the checkpoint before a node's turn, then asks for confirmation if `--confirm-each` was given.
     async fn before_node(
         &mut self,
         machine: &mut Machine,
@@ -176,7 +175,7 @@ impl<'a> Runner<'a> {
         let step = pacing::Step::upgrade_of(node, self.settings.upgrade.expected_away.as_secs_f64());
         self.run.writer.look().await;
         if self.pacer.is_shut(&self.run, &step) {
-            // The next turn shortens them again.
+            // Restore the timers for the pause. The next node's turn shortens them again.
             self.restore_timers().await;
         }
         let is_first = self.plan.turns().first().is_none_or(|turn| turn.node == node);
@@ -191,7 +190,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Whether to go on with the node. A signal means no.
+    /// Asks the operator whether to go on with the node. A signal means no.
     async fn ask(&mut self, node: &str, confirm: Confirm) -> Result<Event, Broken> {
         let mut signals = self.signals.clone();
         let question = format!("Go on with node {node}?");
@@ -205,7 +204,7 @@ impl<'a> Runner<'a> {
         answer
     }
 
-    /// One step, or the watch, until a second signal comes or the lease is lost.
+    /// Runs one step, or the final watch if `what` is `None`. A second signal or the loss of the lease abandons it.
     async fn interruptible(
         &mut self,
         machine: &mut Machine,
@@ -250,8 +249,7 @@ impl<'a> Runner<'a> {
         let begun = Instant::now();
         self.report(UpgradeEvent::StepStarted { step }, node, step.name());
         self.run.writer.avoid(takes_out(step).then_some(node)).await;
-        // A run that goes on here does not know what has happened to the drain since; nor does one that has
-        // run commands on a host for half an hour.
+        // Check the drain again after a resume, and after host commands that may have taken half an hour.
         self.touched |= step >= Step::Stop;
         let out = (Step::Stop..=Step::CatchUp).contains(&step);
         let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
@@ -294,12 +292,12 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// A note about a node.
+    /// The value that `remember` has stored in the journal for this node and key.
     pub(super) fn noted(&self, node: &str, key: &str) -> Option<&Value> {
         note(&self.record, node, key)
     }
 
-    /// Writes a note into the journal.
+    /// Stores a value for this node and key in the journal, where a resumed run finds it.
     pub(super) async fn remember(&mut self, node: &str, key: &str, value: Value) -> Result<(), String> {
         let entry = Entry::Note { node: node.to_owned(), key: key.to_owned(), value };
         self.write(entry).await.map_err(|error| error.to_string())
@@ -338,7 +336,7 @@ impl<'a> Runner<'a> {
         serde_json::from_value(self.noted(node, BEFORE)?.clone()).ok()
     }
 
-    /// Writes everything that a node says into the bundle.
+    /// Writes a node's variables, status, schema fingerprints and log into the support bundle.
     pub(super) async fn keep_state(
         &self,
         name: &str,
@@ -356,7 +354,6 @@ impl<'a> Runner<'a> {
         self.hosts.log(node, path.as_deref()).await
     }
 
-    /// Reports what has happened to a node.
     pub(super) fn report(&self, event: UpgradeEvent, node: &str, text: impl Into<String>) {
         self.run.reporter.report(event::Event::Upgrade { event, node: Some(node.to_owned()), text: text.into() });
     }
@@ -512,7 +509,7 @@ struct Parts {
     settle: f64,
     /// Waiting for clients to leave.
     drain: f64,
-    /// The site's other commands.
+    /// The prepare, install, configure and upgrade_tables commands.
     site: f64,
 }
 
@@ -561,7 +558,7 @@ fn resumable(message: String) -> Failure {
         .next("schema upgrade resume")
 }
 
-/// What is seen of every node, for a run that goes on.
+/// Whether each node is down, or runs the target version or another one. A resumed run starts from this.
 pub(super) async fn observed(connector: &Connector, target: &Target) -> BTreeMap<String, Observed> {
     let see = |node: &NodeObservation| match &node.facts {
         Err(_) => Observed::Down,
@@ -581,7 +578,7 @@ fn listen() -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
     tokio::spawn(async move {
         loop {
             signals.next().await;
-            // A terminal that closes may send two, and is nobody's second Ctrl-C.
+            // A closing terminal may send SIGHUP twice, which must not count as a second Ctrl-C.
             if !(signals.is_hangup() && *count.borrow() > 0) {
                 cause.send_replace(signals.cause());
                 count.send_modify(|count| *count = count.saturating_add(1));

@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::server_error;
 
-/// What is compared: the name of the object first, then everything that must agree. System schemas are left out,
-/// for a version step may change them; what users keep in `mysql` follows below.
+/// The queries for user objects: each selects the object's name, then everything that must agree. System schemas are left out,
+/// because an upgrade may change them; `SYSTEM` covers the accounts.
 const USERS: &[(&str, &str)] = &[
     (
         "table",
@@ -52,7 +52,8 @@ const SCHEMA_COLUMNS: [&str; 3] = ["TABLE_SCHEMA", "TRIGGER_SCHEMA", "ROUTINE_SC
 const SYSTEM: &[&str] =
     &["global_priv", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "roles_mapping", "servers"];
 
-/// What of them must agree between series too. `mariadb-upgrade` adds columns and rights, and changes the server's own accounts.
+/// The account columns that must agree even across series. `mariadb-upgrade` adds columns and rights, and changes system
+/// accounts.
 const SYSTEM_OF_ANY_SERIES: &[(&str, &str)] = &[
     ("global_priv", "User, Host, JSON_VALUE(Priv, '$.plugin'), JSON_VALUE(Priv, '$.authentication_string')"),
     ("db", "User, Host, Db, Select_priv, Insert_priv, Update_priv, Delete_priv"),
@@ -60,7 +61,7 @@ const SYSTEM_OF_ANY_SERIES: &[(&str, &str)] = &[
     ("roles_mapping", "User, Host, Role"),
 ];
 
-/// Object name, with its kind, to fingerprint.
+/// The fingerprint of each object, by its kind and name.
 pub(super) type Fingerprints = BTreeMap<String, String>;
 
 /// Every node's schema.

@@ -9,16 +9,16 @@ use crate::host::quote;
 use crate::plan::facts::NodeObservation;
 use crate::upgrade::{End, OwnSettings, Process, end, read_log};
 
-/// How often log and process are looked at.
+/// The interval for polling the error log and the process.
 const EVERY: Duration = Duration::from_millis(100);
-/// How long what is seen must stay the same before it is believed: a log is written a moment after the fact.
+/// How long an observation must stay the same before it is trusted, because the log lags behind events.
 const CERTAIN: Duration = Duration::from_secs(4);
-/// How long the line that proves a clean end is waited for where the process cannot be seen and the log does not go back
-/// to the last start.
+/// How long to wait for the log's clean shutdown line, if the process is invisible and the log does not reach back to the last
+/// start.
 const UNSEEN: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
-    /// The number of the server's process: its log names it at the start, and so does its pid file.
+    /// The server's process id, from its error log or else its pid file.
     pub(super) async fn process_id(&self, name: &str, node: &NodeObservation) -> Option<u32> {
         let named = self.log(name).await.ok().and_then(|log| read_log(&log).process);
         if named.is_some() {
@@ -30,7 +30,7 @@ impl Runner<'_> {
         if read.succeeded() { read.stdout().trim().parse().ok() } else { None }
     }
 
-    /// What log and process say of the server's end now. `process` is the number that it had when it was last seen.
+    /// Whether the server has ended, judged by its error log and its process. `process` is its last known process id.
     pub(super) async fn end_of(&self, name: &str, process: Option<u32>) -> End {
         let log = self.log(name).await.ok();
         let named = log.as_deref().and_then(|log| read_log(log).process).or(process);
@@ -39,9 +39,9 @@ impl Runner<'_> {
 
     /// Whether the host shows this process as a server.
     pub(super) async fn process(&self, name: &str, number: Option<u32>) -> Process {
-        // In a container the server may be number 1; seen from the host that is somebody else.
+        // In a container the server may have process id 1, which on the host is another process.
         let Some(number) = number.filter(|number| *number > 1) else { return Process::Unseen };
-        // Where the first process is hidden, others are.
+        // If process 1 is hidden, so are others, and a missing entry proves nothing.
         let look = format!(
             "[ -r /proc/1/stat ] || exit 1; if [ -e /proc/{number}/stat ]; then cat /proc/{number}/stat; else echo gone; fi"
         );

@@ -18,13 +18,13 @@ use crate::upgrade::{
     needs_what_fails, read_log, spares,
 };
 
-/// How long a state that passes by itself (a donor, a node that catches up) is waited for.
+/// How long to wait for a transient state to end, such as a donor or a node that catches up.
 const PASSING: Duration = Duration::from_secs(30);
-/// How long a node that does not answer is waited for: the network may hiccup, but a server that ended does not pass.
+/// How long to wait for an unreachable node. It is short: a network hiccup passes quickly, and a dead server not at all.
 const SILENT: Duration = Duration::from_secs(10);
-/// How often a state is looked at.
+/// The interval for polling a node's state.
 const EVERY: Duration = Duration::from_millis(100);
-/// How much longer than the last node a node may be away.
+/// A node's downtime is estimated as the previous node's times this factor.
 const AWAY_MARGIN: f64 = 1.5;
 
 /// Settings whose defaults differ between series.
@@ -34,7 +34,7 @@ const OF_THE_SERIES: [&str; 2] = ["character_set_server", "collation_server"];
 pub(super) type StepNote = Result<String, String>;
 
 impl Runner<'_> {
-    /// The whole cluster is healthy and can spare the node.
+    /// Checks that the cluster is healthy and can do without the node, and forecasts the node's state transfer.
     pub(super) async fn check(&mut self, node: &str) -> StepNote {
         let mut nodes = self.wait_healthy().await?;
         if let Some((when, earlier)) = self.last_look.take() {
@@ -74,7 +74,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The node's state goes into the bundle and, as far as a later process needs it, into the journal.
+    /// Saves the node's state before its upgrade: in the support bundle, and in the journal as far as a resume needs it.
     pub(super) async fn capture(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
@@ -104,7 +104,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The error log since the start holds nothing bad.
+    /// Checks that the node's error log has no fatal lines since its start.
     pub(super) async fn read_log(&mut self, name: &str) -> StepNote {
         let log = match self.log(name).await {
             Ok(log) => log,
@@ -131,7 +131,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Versions, protocols, settings and schema are what they should be.
+    /// Verifies the restarted node's version, protocols, settings and schema.
     pub(super) async fn verify(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
@@ -151,7 +151,7 @@ impl Runner<'_> {
         }
         let mine = self.verify_schema(name).await?;
         let log = self.log(name).await;
-        // The node is well; that the record of it has no room here is no reason to keep it out of service.
+        // The node is healthy, so a failure to write the bundle must not keep it out of service.
         if let Err(why) = self.keep_state(name, "after", Some(&mine), &log).await {
             self.hint(name, why);
         }
@@ -175,7 +175,7 @@ impl Runner<'_> {
                 before.map_or(String::new(), |v| v.to_string())
             ));
         }
-        // The other protocols follow from these two.
+        // Compare only the wsrep and group protocol versions: the other protocols follow from them.
         let nodes = glance_all(self.connector).await;
         let mut spoken: Vec<_> =
             seen_nodes(&nodes).map(|(_, facts)| (facts.protocol_version, facts.group_protocol)).collect();
@@ -196,7 +196,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Says which variables the node has come back with. They may hold secrets, so the journal does not keep them.
+    /// Reports which variables changed across the restart. They may hold secrets, so the old values are not in the journal.
     async fn show_variables(&mut self, name: &str) {
         let Ok(node) = self.node(name) else { return };
         let text = match (self.variables.take(), observe::everything(self.connector, node).await) {
@@ -217,7 +217,7 @@ impl Runner<'_> {
         let mut changed = Vec::new();
         for found in before.changes(&OwnSettings::of(facts)) {
             match (&found.before, &found.after) {
-                // The plan has named them.
+                // These defaults differ between series, and the plan has announced that.
                 (Some(_), Some(_)) if self.plan.changes_series() && OF_THE_SERIES.contains(&found.name.as_str()) => {}
                 (Some(a), Some(b)) => changed.push(format!("{} was `{a}` and is `{b}`", found.name)),
                 (Some(a), None) => {
@@ -232,7 +232,7 @@ impl Runner<'_> {
         Err(format!("Settings of {name} have changed: {}. Fix its configuration, then resume.", changed.join("; ")))
     }
 
-    /// Compares all nodes. A schema change that is just arriving is waited for.
+    /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
     async fn verify_schema(&self, name: &str) -> Result<schema_fingerprint::Fingerprints, String> {
         let differed: Vec<String> =
             self.noted(name, DIFFERED).and_then(|value| serde_json::from_value(value.clone()).ok()).unwrap_or_default();
@@ -252,7 +252,7 @@ impl Runner<'_> {
         ))
     }
 
-    /// The node is Synced and its queue is empty, three looks in a row.
+    /// Waits until the node is Synced with an empty apply queue, in three samples in a row.
     pub(super) async fn catch_up(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
         let (mut good, mut longest) = (0, 0);
@@ -288,7 +288,7 @@ impl Runner<'_> {
         Ok(out)
     }
 
-    /// The node serves for a while.
+    /// Lets the node serve for the settle time, and checks that it stays healthy.
     pub(super) async fn settle(&mut self, name: &str) -> StepNote {
         let until = Instant::now() + self.settings.upgrade.settle;
         let mut looked = Instant::now();
@@ -306,7 +306,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// The whole cluster is still healthy.
+    /// Checks after a node's turn that the cluster is healthy and the node is in rotation.
     pub(super) async fn health(&mut self, name: &str) -> StepNote {
         let nodes = self.wait_healthy().await?;
         let out = self.missing_in(name).await?;
@@ -318,7 +318,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Waits a little for states that pass.
+    /// Waits briefly for all nodes to be healthy, and returns their observations.
     pub(super) async fn wait_healthy(&self) -> Result<Vec<NodeObservation>, String> {
         let begun = Instant::now();
         loop {
@@ -336,7 +336,7 @@ impl Runner<'_> {
     }
 }
 
-/// A few of many names.
+/// Joins the first few names, and counts the rest.
 fn list(names: &[String]) -> String {
     const SHOWN: usize = 8;
     let shown = names.iter().take(SHOWN).cloned().collect::<Vec<_>>().join(", ");

@@ -18,19 +18,18 @@ use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
 use crate::upgrade::{Entry, ProviderVersion, Surroundings, Target, UpgradePlan};
 
-/// How far two looks are apart, from which rates are taken.
+/// The time between the two observations from which rates are computed.
 const APART: Duration = Duration::from_secs(2);
 
-/// What stands before the name of a host: a login shell may have words of its own.
+/// Marks the host name in a command's output, to which a login shell may add text of its own.
 const HOST: &str = "schema-host=";
 
-/// What was gathered.
 pub(super) struct Survey {
     pub(super) nodes: Vec<NodeObservation>,
     pub(super) around: Surroundings,
     /// The newest upgrade that the journal knows, open or not.
     pub(super) last_upgrade: Option<RunRow>,
-    /// Its record.
+    /// The journal record of the newest upgrade.
     pub(super) record: Vec<Entry>,
 }
 
@@ -47,7 +46,7 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         (balancers(fleet, &nodes).await, backup_age(settings).await)
     });
     let Runs { runs, record } = runs;
-    // A rollback goes by the last run that has installed something.
+    // A rollback refers to the last upgrade that installed something, so skip finished restarts.
     let counts = |run: &RunRow| run.is_open() || run.plan["target"]["restart"] != true;
     let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade && counts(run));
     let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
@@ -84,7 +83,7 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
     Survey { nodes, around, last_upgrade, record }
 }
 
-/// All nodes, with rates.
+/// Observes all nodes twice, to compute their rates.
 async fn rated(connector: &Connector) -> Vec<NodeObservation> {
     let earlier = glance_all(connector).await;
     let begun = tokio::time::Instant::now();
@@ -94,16 +93,15 @@ async fn rated(connector: &Connector) -> Vec<NodeObservation> {
     now
 }
 
-/// What the journal knows.
 #[derive(Default)]
 struct Runs {
     /// Newest first.
     runs: Vec<RunRow>,
-    /// The record of the newest upgrade.
+    /// The journal record of the newest upgrade.
     record: Vec<Entry>,
 }
 
-/// A journal that cannot be read is reported by the search for an open run.
+/// Reads the recent runs. Errors are ignored here, because the search for an open run reports them.
 async fn runs(settings: &Settings, connector: &Connector) -> Runs {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let read = read_runs(&mut journal).await;

@@ -1,4 +1,4 @@
-//! Shorter timers of the group communication while a run goes on, so that writes stall less when a node comes back.
+//! Shortens Galera's group communication timers during an upgrade, so that writes stall less when a node rejoins.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use crate::event::UpgradeEvent;
 use crate::server_error;
 use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option, timers_as_variables};
 
-/// The note that holds a node's own timers.
+/// The key of the journal note that holds a node's original timers.
 pub(super) const TIMERS: &str = "timers";
 
 impl Runner<'_> {
-    /// Shortens the timers of all running nodes before one leaves or comes back. What they were is in the journal before
-    /// anything is set. A node that does not answer keeps its own: that costs time and nothing else.
+    /// Shortens the timers of all running nodes before one leaves or rejoins. The original values are journalled first. An
+    /// unreachable node keeps its own, which only costs time.
     pub(super) async fn shorten_timers(&mut self) -> Result<(), String> {
         if !self.settings.upgrade.quick_timers {
             return Ok(());
@@ -53,8 +53,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Gives every node its own timers back. One that does not answer is named; its note stays, so that a later
-    /// `resume` tries again.
+    /// Restores every node's original timers. An unreachable node keeps its journal note, so that a later `resume` tries again.
     pub(super) async fn restore_timers(&mut self) {
         let mut changed = Vec::new();
         for node in self.connector.nodes() {
@@ -107,7 +106,7 @@ impl Runner<'_> {
     }
 }
 
-/// The timers that a note holds.
+/// Parses a node's original timers from their journal note.
 pub(super) fn own_timers(note: &Value) -> Option<BTreeMap<String, String>> {
     serde_json::from_value(note.clone()).ok()
 }

@@ -1,28 +1,28 @@
-//! What a copy has left on a node: sessions of the tool, its triggers, the copy, the table that was swapped out.
+//! What pt-osc leaves on a node: its sessions, its triggers, the copy, and the swapped-out table.
 //!
-//! All of it is known to be this run's: the names of the tables hold the run's own digits, a trigger counts when it
-//! writes to such a table, and every session of the tool holds a lock of that name from its first moment on.
+//! All of it can be traced to this run: the table names contain digits of the run's id, the triggers write to such a table, and
+//! every session of the tool holds a named lock with those digits from the start.
 
 use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::plan::TableCopy;
 
-/// How many sessions can have a lock of their own. The tool opens two.
+/// The number of named locks by which sessions of pt-osc identify themselves. The tool opens two sessions.
 const SESSIONS: usize = 4;
 
-/// The names of what a run makes.
+/// The names of the original table, and of the tables and locks that one pt-osc run creates.
 #[derive(Clone, Debug)]
 pub(crate) struct Names {
     pub(crate) table: String,
     pub(crate) database: String,
-    /// The copy, until it is swapped in.
+    /// The name of the copy before the swap.
     pub(crate) new: String,
-    /// The table, once it was swapped out.
+    /// The name of the original table after the swap.
     pub(crate) old: String,
     lock: String,
 }
 
 impl Names {
-    /// The run's id ends with digits of its own.
+    /// Derives the names from the unique digits at the end of the run's id.
     pub(crate) fn of(run: &str, copy: &TableCopy) -> Self {
         let tag = run.rsplit('-').next().unwrap_or(run);
         // A name has at most 64 characters.
@@ -36,19 +36,18 @@ impl Names {
         }
     }
 
-    /// The statement with which a session of the tool makes itself known.
+    /// The SQL with which each pt-osc session takes a named lock, so that it can be found and killed later.
     pub(crate) fn register(&self) -> String {
         let locks: Vec<String> =
             (1..=SESSIONS).map(|number| format!("GET_LOCK('{}.{number}', 0)", self.lock)).collect();
         format!("DO {}", locks.join(" OR "))
     }
 
-    /// `database`.`table`, quoted.
     pub(crate) fn full(&self, table: &str) -> String {
         format!("{}.{}", quote_name(&self.database), quote_name(table))
     }
 
-    /// The one statement that swaps.
+    /// The RENAME TABLE that atomically swaps the table and its copy.
     pub(crate) fn swap(&self) -> String {
         format!(
             "RENAME TABLE {table} TO {old}, {new} TO {table}",
@@ -59,12 +58,12 @@ impl Names {
     }
 }
 
-/// What is left on one node.
+/// The sessions, triggers and tables of a pt-osc run that exist on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Traces {
     /// Threads of the tool's sessions.
     pub(crate) sessions: Vec<u32>,
-    /// Its triggers on the table.
+    /// The tool's triggers on the original table.
     pub(crate) triggers: Vec<String>,
     /// The copy is there.
     pub(crate) new: bool,
@@ -73,18 +72,16 @@ pub(crate) struct Traces {
 }
 
 impl Traces {
-    /// Nothing is left.
     pub(crate) fn none(&self) -> bool {
         *self == Self::default()
     }
 
-    /// The swap has happened.
     pub(crate) fn swapped(&self) -> bool {
         self.old && !self.new
     }
 }
 
-/// Looks at a node.
+/// Finds the sessions, triggers and tables of this pt-osc run on a node.
 pub(crate) async fn traces(session: &mut Session, names: &Names) -> Result<Traces, ClusterError> {
     let locks: Vec<String> =
         (1..=SESSIONS).map(|number| format!("SELECT IS_USED_LOCK('{}.{number}')", names.lock)).collect();
@@ -119,9 +116,6 @@ pub(crate) async fn traces(session: &mut Session, names: &Names) -> Result<Trace
 }
 
 /// Tables whose names look as if an earlier copy of the table had left them, by this program or by the tool alone.
-///
-/// # Errors
-/// When the node cannot be asked.
 pub(crate) async fn leftovers(session: &mut Session, copy: &TableCopy) -> Result<Vec<String>, ClusterError> {
     // Plain names (letters, digits, `_`, `-`) mean nothing special in a pattern.
     let cut: String = copy.table.chars().take(48).collect();

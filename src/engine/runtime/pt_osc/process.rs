@@ -19,7 +19,7 @@ use crate::plan::{COPY_TOOL, Values};
 
 /// How long the tool may take to say its version. Perl reads 13,000 lines first.
 const VERSION_WITHIN: Duration = Duration::from_secs(20);
-/// Lines that are kept of what it said, for the message when it fails.
+/// How many of the tool's last output lines are kept for the error message.
 const KEPT: usize = 6;
 
 /// Tells the tool which columns to copy.
@@ -44,22 +44,21 @@ pub(crate) async fn tool_version() -> Seen<String> {
     }
 }
 
-/// What the tool says while it works.
+/// A parsed line of pt-osc's output.
 pub(crate) enum Output {
-    /// So much is copied, in percent.
+    /// The progress of the copy, in percent.
     Copied(f64),
-    /// It waits, and why: the same words for as long as it is the same reason.
+    /// The tool pauses. The text stays the same as long as the reason does.
     Pauses(String),
-    /// It has made its triggers, and reads no row until [`Tool::go_on`] is called for this process.
+    /// The tool has created its triggers, and copies nothing until [`Tool::go_on`] is called with this process id.
     BeforeRows(i32),
-    /// It stands between two chunks until [`Tool::go_on`] is called for this process.
+    /// The tool waits between two chunks until [`Tool::go_on`] is called with this process id.
     Checkpoint(i32),
-    /// Anything else.
     Line(String),
 }
 
-/// The running tool. It ends when this is dropped, and by itself soon after this process has died: every second it
-/// writes a line, and dies of a pipe that nobody reads.
+/// A running pt-osc process. It is killed when this is dropped. If this process dies, it exits at its next output line (one a
+/// second), because the pipe is closed.
 pub(crate) struct Tool {
     child: Child,
     lines: mpsc::Receiver<String>,
@@ -70,8 +69,8 @@ pub(crate) struct Tool {
 }
 
 impl Tool {
-    /// Starts it. `login` is an option file's text; it is in no file that has a name: the tool reads it from its own
-    /// standard input, which is a file that was never linked into any folder.
+    /// Starts pt-osc. `login` is the text of an option file, which the tool reads from its standard input: an unnamed temporary
+    /// file.
     pub(crate) fn start(
         arguments: &[String],
         dsn: &str,
@@ -96,7 +95,7 @@ impl Tool {
             .stdin(Stdio::from(file.try_clone()?))
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // Ctrl-C at the terminal is ours to act on.
+            // Use a separate process group, so that Ctrl-C reaches only this process.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
@@ -110,13 +109,12 @@ impl Tool {
         Ok(Self { child, lines, login: file, plugin: Some(plugin), last: VecDeque::new() })
     }
 
-    /// Empties what it logs in with. A connection that it loses from now on is lost, and the tool ends: it can never work
-    /// on after somebody has ended its sessions.
+    /// Erases the tool's credentials. It can then not reconnect, so it exits once somebody kills its sessions.
     pub(crate) fn forget_login(&self) -> std::io::Result<()> {
         self.login.set_len(0)
     }
 
-    /// Lets it copy on after a checkpoint. The tool may be started by a script, so its process need not be the child.
+    /// Signals pt-osc to continue after a checkpoint. A wrapper script may have started it, so `process` need not be our child.
     pub(crate) fn go_on(&self, process: i32) {
         let (process, group) = (Pid::from_raw(process), self.child.id().map(|id| Pid::from_raw(id.cast_signed())));
         if group.is_some() && getpgid(Some(process)).ok() == group {
@@ -124,7 +122,7 @@ impl Tool {
         }
     }
 
-    /// The next thing that it says; `None` when it says nothing more.
+    /// The tool's next output line, parsed; `None` at the end of its output.
     pub(crate) async fn next(&mut self) -> Option<Output> {
         let line = self.lines.recv().await?;
         tracing::debug!("{COPY_TOOL}: {line}");
@@ -141,7 +139,7 @@ impl Tool {
         Some(said)
     }
 
-    /// Waits for its end. An error holds the last things that it said.
+    /// Waits for the tool to exit. The error holds its last output lines.
     pub(crate) async fn end(mut self) -> Result<(), String> {
         let how = match self.child.wait().await {
             Ok(status) if status.success() => return Ok(()),
@@ -180,7 +178,7 @@ fn said(line: &str) -> Output {
     }
 }
 
-/// Whether a line says why it ended, and not what it always says about what it leaves.
+/// Whether an output line may explain a failure, as opposed to the tool's routine messages.
 fn is_unusual(line: &str) -> bool {
     const USUAL: &[&str] = &["Not dropping", "DROP ", "Operation, tries", "  ", "No slaves", "Not checking"];
     !line.trim().is_empty() && !USUAL.iter().any(|usual| line.starts_with(usual))
