@@ -17,20 +17,20 @@ use super::SessionUse;
 use super::parser::{Name, factors, name, targets};
 use crate::sql::{Dialect, Function, Lexer, TokenKind, tokens};
 
-/// How a statement may be divided.
+/// How a statement can be split into chunks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divisible {
-    /// The table whose keys divide it.
+    /// The table whose primary key ranges form the chunks.
     pub by: Name,
-    /// What its columns are written with, where there are other tables beside it.
+    /// The alias or name that qualifies the table's columns; `None` where it is the only table.
     pub shown: Option<String>,
-    /// The columns that it sets: keys among them would move rows from one part to another.
+    /// The columns that the statement sets. Setting a key column would move rows from one chunk to another.
     pub sets: Vec<String>,
     /// IGNORE or REPLACE: which of two rows with one key stays depends on the order in which they are read.
     pub in_order: bool,
 }
 
-/// Why a statement cannot be divided, as a part of a sentence.
+/// Why a statement cannot run in chunks, as a fragment of a message.
 pub(crate) type WhyNotDivisible = &'static str;
 
 const ENDS: WhyNotDivisible = "it has LIMIT, ORDER BY or RETURNING";
@@ -42,11 +42,10 @@ const OF_WHICH: WhyNotDivisible = "it does not say which of its tables changes: 
                          name different aliases";
 const SEVERAL: WhyNotDivisible = "it changes several tables";
 
-/// A table in a list of tables.
 #[derive(Clone)]
 struct JoinedTable {
     name: Name,
-    /// What its columns are written with, where there are others beside it.
+    /// The alias or name that qualifies the table's columns; `None` where it is the only table.
     shown: Option<String>,
 }
 
@@ -56,14 +55,14 @@ impl JoinedTable {
     }
 }
 
-/// Sees that a statement of a divisible shape holds nothing that is outside the list. `sql` is the text as it was written.
+/// Checks that a statement of chunkable shape uses only keywords and functions of the allow-list. `sql` is the original text.
 pub(crate) fn listed(
     divisible: Divisible,
     statement: &ast::Statement,
     sql: &str,
     dialect: Dialect,
 ) -> Result<Divisible, WhyNotDivisible> {
-    /// The parser takes these for names of columns.
+    /// Keywords that sqlparser misreads as column names.
     const MISREAD: &[&str] = &["DISTINCTROW", "ROWNUM", "UNIQUE"];
     if Lexer::new(sql, dialect).any(|token| token.kind == TokenKind::CommentMark) {
         return Err("it has an executable comment");
@@ -90,17 +89,17 @@ pub(crate) fn listed(
     Ok(Divisible { in_order, ..divisible })
 }
 
-/// Whether a function gives a row the same in a part as in the whole, or what differs by nature.
+/// Whether a function call is safe in chunks: a row gets the same value as without chunks, or one that is volatile anyway.
 fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
     let [part] = function.name.0.as_slice() else { return false };
     let Some(name) = part.as_ident().filter(|name| name.quote_style.is_none()) else { return false };
     match name.value.to_ascii_lowercase().as_str() {
-        // RAND(5) begins anew in each statement.
+        // A seeded RAND(5) would restart its sequence in each chunk.
         "rand" => function.args.to_string() == "()",
         "last_insert_id" => function.args.to_string() == "()" && !inserts,
         "found_rows" | "lastval" | "setval" => false,
         "default" | "row" => true,
-        // An aggregate of the statement's own query was seen before; this one stands in a subquery.
+        // Aggregates of the outer query were rejected earlier, so this one is in a subquery.
         name => [Function::OneValue, Function::Volatile, Function::Aggregate].iter().any(|kind| kind.has(name)),
     }
 }
@@ -108,7 +107,7 @@ fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
 /// Whether the body of a BEFORE UPDATE trigger may give this column another value.
 pub(crate) fn assigned_by_trigger(body: &str, dialect: Dialect, column: &str) -> bool {
     let tokens = tokens(body, dialect);
-    // It may be an OUT parameter.
+    // A trigger that calls a procedure may pass the column as an OUT parameter.
     let calls = tokens.iter().any(|token| token.is_word(body, "CALL"));
     tokens.windows(5).any(|five| {
         let [before, row, dot, name, after] = five else { return false };
@@ -120,7 +119,7 @@ pub(crate) fn assigned_by_trigger(body: &str, dialect: Dialect, column: &str) ->
     })
 }
 
-/// How to divide an INSERT or a REPLACE. `each`: nothing in it gathers rows.
+/// How to chunk an INSERT or REPLACE. `each` is true where the statement has no aggregate or window function.
 pub(crate) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDivisible> {
     let Some(source) = insert.source.as_deref().filter(|source| !matches!(*source.body, SetExpr::Values(_))) else {
         return Err(LISTS);
@@ -131,7 +130,7 @@ pub(crate) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDiv
     first_table(source).filter(|_| each).map(|by| by.divides(Vec::new())).ok_or(GROUPS)
 }
 
-/// How to divide an UPDATE, and the tables that change.
+/// The tables that an UPDATE changes, and how to chunk it.
 pub(crate) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
     let list = std::slice::from_ref(&update.table);
     let tables = joined_tables(list);
@@ -152,7 +151,7 @@ pub(crate) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, WhyNotDiv
     (changed, divisible)
 }
 
-/// How to divide a DELETE, and the tables that lose rows.
+/// The tables that a DELETE removes rows from, and how to chunk it.
 pub(crate) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
     let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
     let tables = joined_tables(from);
@@ -172,7 +171,7 @@ pub(crate) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, WhyNotDiv
     (changed, divisible)
 }
 
-/// The tables of a list, without queries that stand among them.
+/// The tables of a FROM list, leaving out derived tables.
 fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
     let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
     let all = list.iter().flat_map(factors);
@@ -187,23 +186,23 @@ fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
     .collect()
 }
 
-/// The one whose columns are written with that name; `None` where there are several.
+/// The table with the alias or name `shown`; `None` unless exactly one matches.
 fn one_of(tables: &[JoinedTable], shown: &str) -> Option<JoinedTable> {
     let mut found = tables.iter().filter(|table| table.shown.as_deref().unwrap_or(&table.name.1) == shown);
     found.next().filter(|_| found.next().is_none()).cloned()
 }
 
-/// Those that change: one, or any of them.
+/// The tables that a statement may change: `one` where the target is known, otherwise `all`.
 fn changed(one: Option<&JoinedTable>, all: &[JoinedTable]) -> Vec<Name> {
     one.map_or_else(|| all.iter().map(|table| table.name.clone()).collect(), |one| vec![one.name.clone()])
 }
 
-/// Whether no query stands among the tables: it would run again for each part.
+/// Whether a FROM list has no derived table, which would be computed again for each chunk.
 fn holds_no_query(list: &[TableWithJoins]) -> bool {
     list.iter().flat_map(factors).all(|factor| matches!(factor, TableFactor::Table { .. }))
 }
 
-/// The first table of a query that gives rows for each of its rows, or none.
+/// The first table of a query, provided that each result row comes from one of its rows, so that its key can chunk the query.
 fn first_table(query: &Query) -> Option<JoinedTable> {
     let SetExpr::Select(select) = &*query.body else { return None };
     let grouped = match &select.group_by {
@@ -219,7 +218,7 @@ fn first_table(query: &Query) -> Option<JoinedTable> {
         && select.having.is_none()
         && !grouped
         && holds_no_query(&select.from);
-    // Joins of other kinds give rows in which the first table has none.
+    // Other joins, such as RIGHT JOIN, can return rows that have no row of the first table.
     let keeps = |join: &ast::Join| {
         use ast::JoinOperator as J;
         matches!(

@@ -8,7 +8,7 @@ use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table};
 use crate::sql::{Dialect, TableName, quote_name};
 
-/// How the values of a key's column are written into SQL.
+/// How the values of a primary key column are written as SQL literals in the bounds of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyKind {
@@ -18,14 +18,14 @@ pub enum KeyKind {
     Bytes,
     /// In quotes, as the server prints them.
     Quoted,
-    /// As a DOUBLE: the six digits that the server prints of a FLOAT are another number.
+    /// As a DOUBLE, because the six digits that the server prints of a FLOAT do not give back the same number.
     Float,
-    /// By their place among so many members of an ENUM, which is how they are sorted.
+    /// An ENUM with this many members. A value is written as its ordinal, because that is how ENUMs sort.
     Member(usize),
 }
 
 impl KeyKind {
-    /// `name < bound`, with any of the four signs. The server reads a range of the index for a list of members only.
+    /// The condition `name < bound` (or `<=`, `>`, `>=`). An ENUM gets an IN list, because only that uses an index range scan.
     fn compare(self, name: &str, sign: &str, bound: &str) -> String {
         let (Self::Member(count), Ok(bound)) = (self, bound.parse::<usize>()) else {
             return format!("{name} {sign} {bound}");
@@ -35,45 +35,38 @@ impl KeyKind {
             std::cmp::Ordering::Equal => sign.ends_with('='),
             std::cmp::Ordering::Greater => sign.starts_with('>'),
         };
-        // 0 is the empty value that a lenient mode stores for a wrong one.
+        // Ordinal 0 is the empty value that a non-strict `sql_mode` stores for an invalid member.
         let places: Vec<String> = (0..=count).filter(holds).map(|place| place.to_string()).collect();
         if places.is_empty() { "FALSE".to_owned() } else { format!("{name} IN ({})", places.join(", ")) }
     }
 }
 
-/// A column of the primary key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyColumn {
-    /// Its name.
     pub name: String,
-    /// How its values are written.
     pub kind: KeyKind,
 }
 
 /// How a statement is run in chunks along a primary key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunks {
-    /// The table whose key it is.
     pub table: TableName,
-    /// What its columns are written with in the statement, where there are other tables beside it.
+    /// The alias or name that qualifies the table's columns in the statement; `None` where it is the only table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shown: Option<String>,
-    /// The primary key.
     pub key: Vec<KeyColumn>,
-    /// The bytes of the statement's condition, without WHERE. Empty: there is none, and it would stand there.
+    /// The byte range of the statement's condition, after WHERE. Without a WHERE: an empty range where it would be inserted.
     pub condition: (usize, usize),
-    /// The server stamps the rows with its clock (ON UPDATE, system versioning), so each part has its own time.
+    /// The server timestamps the rows (ON UPDATE, system versioning), so each chunk gets a different time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stamps: bool,
-    /// The rows depend on the order in which the statement reads them.
+    /// The result depends on the order in which the statement reads rows (IGNORE, REPLACE).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
 }
 
-/// How `change`, which was read from `sql`, can be run in chunks, or why it cannot. `table` is the one that divides it.
-///
-/// # Errors
-/// The reason, as a part of a sentence.
+/// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
+/// fragment of a message.
 pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Chunks, String> {
     let divisible = change.divisible.as_ref().map_err(ToString::to_string)?;
     let Some(primary) = table.keys.iter().find(|key| key.kind == Kind::Primary) else {
@@ -89,7 +82,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         let moves = change.verb == Verb::Update && column.on_update_now;
         let kind = match kind(&column.data_type) {
             Some(kind) if !is_set && !moves => kind,
-            // The numbers before it are enough, as a rule each has one row.
+            // A key prefix with an AUTO_INCREMENT column is enough to chunk by: each value normally has one row.
             _ if counted => break,
             Some(_) => return Err(format!("it changes `{}` of the primary key of `{}`", column.name, table.name)),
             None => {
@@ -124,36 +117,36 @@ fn kind(data_type: &ColumnType) -> Option<KeyKind> {
     Some(match data_type.base {
         T::Float | T::Double if data_type.decimals.is_none() => KeyKind::Float,
         T::Enum => KeyKind::Member(data_type.members.len()),
-        // A DECIMAL is compared with a text as a floating-point number.
+        // DECIMAL must not be quoted: the server would compare it with the string as a floating-point number.
         T::TinyInt | T::SmallInt | T::MediumInt | T::Int | T::BigInt | T::Year | T::Decimal => KeyKind::Number,
         T::Char | T::VarChar | T::Binary | T::VarBinary => KeyKind::Bytes,
         T::Date | T::DateTime | T::Time | T::Uuid | T::Inet4 | T::Inet6 => KeyKind::Quoted,
-        // When clocks are put back, an hour of a TIMESTAMP has the same text as the one before it.
+        // This excludes TIMESTAMP: when clocks go back, two different hours print as the same text.
         _ => return None,
     })
 }
 
-/// The statement with one more condition, at the place of the others.
+/// The statement with `condition` ANDed to its WHERE clause, whose byte range is `from..to`.
 fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
     if from == to {
-        // A comment may stand at the end of the line.
+        // The newline ends a trailing line comment, which would swallow the added text.
         return format!("{}\n WHERE {condition}{}", &sql[..from], &sql[to..]);
     }
     format!("{} ({}\n) AND {condition}{}", &sql[..from], &sql[from..to], &sql[to..])
 }
 
 impl Chunks {
-    /// The statement on the rows whose key is over `after` and not over `last`; each is a list of SQL literals in the key's order.
+    /// The statement for one chunk: the rows with `after < key <= last`. Each bound is a list of SQL literals in key order.
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
         narrowed(sql, self.condition, &self.range(self.shown.as_deref(), after, last))
     }
 
-    /// The statement on the rows with these keys.
+    /// The statement, restricted to the rows with these primary keys.
     pub(crate) fn statement_on(&self, sql: &str, keys: &[Vec<String>]) -> String {
         narrowed(sql, self.condition, &self.one_of(self.shown.as_deref(), keys))
     }
 
-    /// The condition for these keys. `shown` stands before the names of columns.
+    /// The condition that matches exactly these primary keys. `shown` qualifies the column names.
     pub(crate) fn one_of(&self, shown: Option<&str>, keys: &[Vec<String>]) -> String {
         let names = self.names(shown);
         let one = |key: &Vec<String>| {
@@ -167,7 +160,7 @@ impl Chunks {
         self.key.iter().map(|column| format!("{shown}{}", quote_name(&column.name))).collect()
     }
 
-    /// The condition for keys over `after` and not over `last`. `shown` stands before the names of columns.
+    /// The condition `after < key <= last`. `shown` qualifies the column names.
     pub fn range(&self, shown: Option<&str>, after: Option<&[String]>, last: &[String]) -> String {
         let mut range = vec![self.compare(shown, "<", last, true)];
         range.extend(after.map(|after| self.compare(shown, ">", after, false)));
@@ -201,7 +194,7 @@ impl Chunks {
         self.literals_of("")
     }
 
-    /// The same in a trigger, of the row that is written.
+    /// A list of expressions for a trigger that gives the key of the NEW row as SQL literals.
     pub(crate) fn literals_of_new(&self) -> String {
         self.literals_of("NEW.")
     }

@@ -1,6 +1,6 @@
-//! The clauses of INSERT, REPLACE, UPDATE and DELETE, for `lint` and `plan` alike.
+//! The clauses of INSERT, REPLACE, UPDATE and DELETE, for both `lint` and `plan`.
 //!
-//! They are read from tokens. That is quick, takes every text, and keeps the places at which a chunk's range is put in.
+//! They are read from tokens. That is fast, accepts any text, and keeps the positions at which a chunk's key range is inserted.
 
 use super::Verb;
 use crate::ddl::ast::{Ident, ObjectName};
@@ -14,19 +14,17 @@ const MODIFIERS: &[&str] = &["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY", "QUICK"
 /// Words that end a condition.
 const AFTER_CONDITION: &[&str] = &["GROUP", "ORDER", "HAVING", "LIMIT", "UNION", "EXCEPT", "INTERSECT"];
 
-/// The head of a statement that changes rows.
+/// The beginning of a row change: its verb and first table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// What it does.
     pub verb: Verb,
-    /// The first table that it names.
     pub table: ObjectName,
-    /// The word or sign after the table.
+    /// The token after the table name.
     pub next: Option<Token>,
 }
 
 impl Head {
-    /// Reads no further than the head, because a dump inserts a megabyte at a time.
+    /// Parses the verb and the table, and stops there: one INSERT of a dump can be a megabyte long.
     pub(crate) fn read(sql: &str, dialect: Dialect) -> Option<Self> {
         let mut tokens = Lexer::new(sql, dialect).significant();
         let verb = Verb::of_word(tokens.next()?.text(sql))?;
@@ -50,24 +48,24 @@ impl Head {
 
     /// Whether an INSERT writes out its rows, instead of taking them from a query.
     pub(crate) fn lists_rows(&self, sql: &str, dialect: Dialect) -> bool {
-        // VALUES may be a megabyte.
+        // Do not tokenize past VALUES: the list may be a megabyte long.
         let first_row = self.next.is_some_and(|next| next.is_any(sql, &["VALUES", "SET"]));
         let mut before_values = Lexer::new(sql, dialect).take_while(|token| !token.is_word(sql, "VALUES"));
         first_row || !before_values.any(|token| token.is_word(sql, "SELECT"))
     }
 }
 
-/// The name that a token is, without its quotes.
+/// The token as an unquoted identifier; `None` if it is not a name.
 pub(crate) fn ident(token: Token, sql: &str, dialect: Dialect) -> Option<Ident> {
     token.is_name().then(|| Ident { value: token.unquoted(sql, dialect).into_owned(), span: token.span })
 }
 
-/// The clauses of a row change. One that is not written is empty.
+/// The clauses of a row change, as slices of tokens. An absent clause is empty.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clauses<'t> {
     pub(crate) text: &'t str,
     pub(crate) dialect: Dialect,
-    /// The tables whose rows it goes through: those of its query, for an INSERT.
+    /// The list of tables that the statement scans. For an INSERT, those of its SELECT.
     pub(crate) tables: &'t [Token],
     /// What follows SET in an UPDATE.
     pub(crate) assignments: &'t [Token],
@@ -111,13 +109,13 @@ impl<'t> Clauses<'t> {
         up_to(self.filter, self.text, AFTER_CONDITION).get(1..).unwrap_or_default()
     }
 
-    /// Whether a LIMIT bounds its rows. One in a subquery does only where the statement's own are joined with it.
+    /// Whether a LIMIT bounds the statement's rows. A subquery's LIMIT counts only in a derived table that the statement joins.
     pub(crate) fn is_limited(&self) -> bool {
         [self.all, self.filter].iter().any(|tokens| find_word(tokens, self.text, &["LIMIT"]) < tokens.len())
             || self.tables.iter().any(|token| token.is_word(self.text, "LIMIT"))
     }
 
-    /// Whether its query makes one row of all: it calls an aggregate, outside of subqueries and windows, and has no groups.
+    /// Whether the SELECT returns a single row: it has no GROUP BY, and calls an aggregate outside subqueries and windows.
     pub(crate) fn gathers_one_row(&self) -> bool {
         let mut cursor = Cursor::new(self.text, self.dialect, self.selected);
         while let Some(token) = cursor.peek(0) {
@@ -134,7 +132,7 @@ impl<'t> Clauses<'t> {
         false
     }
 
-    /// The tables whose rows it goes through.
+    /// The tables that the statement scans.
     pub(crate) fn table_names(&self) -> Vec<ObjectName> {
         tables_in(self.tables, self.text, self.dialect)
     }
@@ -148,12 +146,12 @@ impl<'t> Clauses<'t> {
         comma_separated(self.assignments).map(name).collect()
     }
 
-    /// The columns and their values, where an UPDATE gives each column one that is written out.
+    /// The columns that an UPDATE sets, with their values; `None` unless every value is a literal.
     pub(crate) fn literals(&self) -> Option<Vec<(Ident, String)>> {
         comma_separated(self.assignments).map(|part| self.literal(part)).collect()
     }
 
-    /// `a = 1` or `t.a = 'x'`.
+    /// Parses `a = 1` or `t.a = 'x'` into the column and the literal.
     pub(crate) fn literal(&self, part: &[Token]) -> Option<(Ident, String)> {
         let (before, [name, equal, value]) = part.split_last_chunk()?;
         let plain = equal.is_punct(b'=') && before.last().is_none_or(|token| token.is_punct(b'.'));
@@ -186,7 +184,7 @@ pub(crate) fn tables_in(tokens: &[Token], text: &str, dialect: Dialect) -> Vec<O
     comma_separated(tokens).flat_map(|part| word_separated(part, text, BETWEEN_TABLES)).filter_map(table).collect()
 }
 
-/// A query that gives a row for each row that the statement writes, or more.
+/// A query that returns at least one row for each row that the statement writes.
 pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let verb = Verb::of_word(tokens.first()?.text(sql))?;
@@ -200,10 +198,10 @@ pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
     Some(format!("SELECT 1 FROM {} {}", text_of(sql, tables.get(from..)?)?, text_of(sql, filter).unwrap_or_default()))
 }
 
-/// The condition of the outermost WHERE, or the place where one would stand.
+/// The byte range of the outermost WHERE condition; without one, an empty range at the end of the statement.
 pub(crate) fn condition_place(sql: &str, dialect: Dialect) -> (usize, usize) {
     let tokens = tokens(sql, dialect);
-    // A `;` stands at the end where the delimiter is another one.
+    // The text can end in `;` when the file uses another DELIMITER.
     let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
     let end = last.map_or(sql.len(), |token| token.span.end as usize);
     match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {

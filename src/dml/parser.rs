@@ -17,7 +17,7 @@ pub(crate) fn parse(sql: &str) -> Option<Vec<Statement>> {
     parser(sql)?.parse_statements().ok()
 }
 
-/// A name and what stands before it.
+/// Splits a parsed name into its optional qualifier and its last part.
 pub(crate) fn name(name: &ObjectName) -> Name {
     let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident()).map(|ident| ident.value.clone());
     let last = parts.next().unwrap_or_default();

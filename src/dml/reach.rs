@@ -9,13 +9,13 @@ use crate::sql::{Token, TokenKind, closing, find_word, up_to, word_separated};
 pub enum Reach {
     /// Some, or an unknown number.
     Some,
-    /// All that lack a value, or have another one than named: often most of them.
+    /// Every row that lacks a value or differs from a given one: often most of the table.
     Most,
-    /// Each.
+    /// Every row.
     All,
 }
 
-/// Whether a column of a table has a value in every row; `None` stands for NULL.
+/// A callback that says whether a column of a table holds the given value in every row. The value `None` is NULL.
 pub(crate) type Holds<'a> = &'a dyn Fn(&ObjectName, &Ident, Option<&str>) -> bool;
 
 impl Clauses<'_> {
@@ -33,7 +33,7 @@ impl Clauses<'_> {
         Some((reach.unwrap_or(Reach::All), names))
     }
 
-    /// How many rows a condition leaves.
+    /// How many rows a WHERE or ON condition matches.
     fn narrowed(&self, condition: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.text;
         if find_word(condition, text, &["XOR"]) < condition.len() {
@@ -43,7 +43,7 @@ impl Clauses<'_> {
         word_separated(condition, text, &["OR"]).filter_map(all).max().unwrap_or(Reach::All)
     }
 
-    /// The same for a part that holds neither AND nor OR.
+    /// How many rows a single term of a condition matches: one without a top-level AND or OR.
     fn leaves(&self, part: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.text;
         if part.is_empty() {
@@ -70,12 +70,12 @@ impl Clauses<'_> {
         {
             return Reach::All;
         }
-        // Another table may name most of the rows.
+        // An unfiltered `IN (SELECT ..)` may match most of the rows.
         let listed_whole = is("IN") && is("SELECT") && !["NOT", "WHERE", "HAVING"].into_iter().any(is);
         if listed_whole || is("IS") || sign(b'!').is_some() || sign(b'<').is_some() && sign(b'>').is_some() {
             return Reach::Most;
         }
-        // `id > 0` satisfies a client that insists on a condition with a key.
+        // `id > 0` matches every row. It is written to satisfy a client that insists on a key in the condition.
         let words: Vec<&str> = part.iter().map(|token| token.text(text).trim_matches('`')).collect();
         if let [.., name, ">", "0"] | [.., name, ">", "=", "0" | "1"] = words[..]
             && last_word(name) == "id"
@@ -83,7 +83,7 @@ impl Clauses<'_> {
             return Reach::All;
         }
         match sign(b'=') {
-            // `a.x = b.x` joins, and `1 = 1` says nothing.
+            // Neither a join condition (`a.x = b.x`) nor `1 = 1` filters rows.
             Some(at) if part.iter().all(is_value_or_equal) => {
                 let (one, other) = (&part[..at], &part[at + 1..]);
                 let same = one.len() == 1 && other.len() == 1 && one[0].text(text) == other[0].text(text);
@@ -96,11 +96,11 @@ impl Clauses<'_> {
     }
 }
 
-/// What a condition is about.
+/// What is known about the tables that a condition refers to.
 struct ConditionScope<'a> {
-    /// There are several tables, which it may join.
+    /// The statement has several tables, so an equality may be a join condition.
     several: bool,
-    /// Whether a column has a value in every row.
+    /// Whether a column holds the given value in every row.
     holds: &'a dyn Fn(&Ident, Option<&str>) -> bool,
 }
 

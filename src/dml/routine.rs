@@ -1,4 +1,4 @@
-//! Procedures and blocks that hold no DDL. The server runs such a one as it is written, like any other row change.
+//! Procedures and blocks without DDL. They are sent as written, like any other row change.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -11,30 +11,30 @@ use super::statement::{Change, Verb, change};
 use crate::ddl::ast::{Body, Class, Kind, Scope};
 use crate::sql::{self, Dialect, ProgramStatement, Token, TokenKind, tokens};
 
-/// Calls within calls.
+/// The deepest nesting of procedure calls that is followed.
 const DEEPEST: usize = 16;
 
 /// What a procedure or a block without DDL does, with all that it calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Routine {
-    /// The tables whose rows it changes.
+    /// The tables whose rows the routine changes.
     pub changed: Vec<Name>,
-    /// Every table that its row changes name.
+    /// Every table that the routine's row changes name.
     pub named: Vec<Name>,
-    /// It begins or ends transactions, so it cannot run inside another one.
+    /// The routine begins or ends transactions, so it cannot run inside one.
     pub commits: bool,
-    /// A row change of it is no batch: it has no LIMIT, lists no rows, and is not picked out by a variable in a loop.
+    /// One of its row changes may touch any number of rows: no LIMIT, no VALUES list, and no loop variable in its condition.
     pub unbounded: bool,
-    /// The user's variables that it may set.
+    /// The user variables that the routine may set.
     pub sets: BTreeSet<String>,
 }
 
-/// Gives the CREATE statement of a procedure, and how it is read, by database and name.
+/// Looks up a procedure by database and name, and returns its CREATE statement with the dialect to parse it in.
 pub type Definitions<'a> = &'a dyn Fn(&Name) -> Option<(String, Dialect)>;
 
 impl Routine {
-    /// Reads a CALL, a block, or an EXECUTE IMMEDIATE with parameters. `None` where it may do anything else than read and change rows and variables: DDL, prepared
-    /// texts, settings, a call of a procedure that `definitions` does not give.
+    /// Analyzes a CALL, a block, or an EXECUTE IMMEDIATE with parameters. `None` if it may do more than read and change rows and
+    /// variables: DDL, prepared statements, settings, or a call of a procedure that `definitions` does not know.
     pub fn of(sql: &str, dialect: Dialect, definitions: Definitions<'_>) -> Option<Self> {
         let mut routine = Self::default();
         match crate::ddl::parse(sql, dialect).kind {
@@ -46,7 +46,7 @@ impl Routine {
         Some(routine)
     }
 
-    /// The same as a change of rows.
+    /// The routine, described as a single row change that cannot run in chunks.
     pub fn change(&self) -> Change {
         Change {
             verb: Verb::Update,
@@ -60,7 +60,7 @@ impl Routine {
         }
     }
 
-    /// `home` is the database of the procedure in which the call stands.
+    /// Adds the effects of the procedure that a CALL names. `home` is the database of the calling procedure.
     fn call(
         &mut self,
         sql: &str,
@@ -85,7 +85,7 @@ impl Routine {
         definitions: Definitions<'_>,
         depth: usize,
     ) -> Option<()> {
-        /// What stored programs are made of besides SQL.
+        /// Statements that exist only for control flow, variables and cursors in stored programs. They change no rows.
         const OWN: &[&str] =
             &["CLOSE", "DECLARE", "FETCH", "GET", "ITERATE", "LEAVE", "OPEN", "RESIGNAL", "RETURN", "SIGNAL"];
         let statements = sql::body(text, dialect);
@@ -141,8 +141,8 @@ impl Routine {
     }
 }
 
-/// `SET role = 1` with the name in quotes, where it is a variable of the program. Outside of one, ROLE or PASSWORD there begin other
-/// statements.
+/// Quotes the name in `SET role = 1` where it is a local variable. Parsed outside its program, SET ROLE or SET PASSWORD would be
+/// taken for another statement.
 pub(crate) fn with_quoted_target(sql: &str, dialect: Dialect, is_local: impl Fn(&str) -> bool) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let [set, name, sign, ..] = tokens.as_slice() else { return None };
@@ -152,7 +152,8 @@ pub(crate) fn with_quoted_target(sql: &str, dialect: Dialect, is_local: impl Fn(
         .then(|| sql::spliced(sql, [(name.span.range(), sql::quote_name(name.text(sql)))]))
 }
 
-/// The text of `EXECUTE IMMEDIATE 'text' USING ..`, as a block that does the same. Without parameters the text is planned by itself.
+/// Wraps the text of `EXECUTE IMMEDIATE 'text' USING ..` in an equivalent block. `None` without USING: such a text is planned as
+/// a statement of its own.
 fn as_block(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let ProgramStatement::ExecuteImmediate { text: [text], using } = ProgramStatement::read(sql, dialect, &tokens)?

@@ -1,4 +1,4 @@
-//! The variables and last values that a text takes from its session, and leaves there.
+//! The session state that SQL reads and leaves: user variables, and values such as `LAST_INSERT_ID()`.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +8,17 @@ use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, abridged, bo
 /// How a text uses its session. Variables are the user's own, in lower case and without `@`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionUse {
-    /// Every variable that it names.
+    /// Every user variable that the SQL names.
     pub names: BTreeSet<String>,
-    /// Those that it reads.
+    /// The variables that the SQL reads.
     pub reads: BTreeSet<String>,
-    /// Those that it may set.
+    /// The variables that the SQL may set.
     pub sets: BTreeSet<String>,
-    /// It asks what an earlier statement did: `LAST_INSERT_ID()`, `ROW_COUNT()`, ...
+    /// The SQL reads a result of an earlier statement: `LAST_INSERT_ID()`, `ROW_COUNT()`, ...
     pub looks_back: bool,
-    /// It reads the clock, or draws a random number.
+    /// The SQL reads the clock or draws a random number.
     pub is_volatile: bool,
-    /// It has a FROM, so it may read a table.
+    /// The SQL has a FROM, so it may read a table.
     pub reads_tables: bool,
 }
 
@@ -29,7 +29,7 @@ impl SessionUse {
         let tokens = tokens(sql, dialect);
         let words = Cursor::new(sql, dialect, &tokens);
         let mut found = Self::default();
-        // Within the list after INTO.
+        // Whether the tokens are inside the variable list after INTO.
         let mut into = false;
         for (at, token) in tokens.iter().enumerate() {
             if let Some(name) = variable(token, sql) {
@@ -58,21 +58,21 @@ impl SessionUse {
         found
     }
 
-    /// Whether it would mean something else in a new session.
+    /// Whether the SQL depends on its session, and would behave differently in a new one.
     pub fn needs_session(&self) -> bool {
         self.looks_back || !self.names.is_empty()
     }
 }
 
-/// The user's variable that a token is.
+/// The name of the user variable in a token, in lower case and without `@`.
 fn variable(token: &Token, sql: &str) -> Option<String> {
     let name = token.text(sql);
     let is_one = token.kind == TokenKind::Variable && !name.starts_with("@@");
     is_one.then(|| name.trim_start_matches('@').trim_matches(['`', '\'', '"']).to_lowercase())
 }
 
-/// The statement with a number in the place of `ROW_COUNT()`. No statement can set that value, and any other one resets it. In a block
-/// only what comes first asks about the statement before the block.
+/// Replaces `ROW_COUNT()` with `count`, because no statement can set that value and every statement resets it. In a block, only
+/// the first statement is changed: later ones ask about the block's own statements.
 pub(crate) fn with_row_count(sql: &str, dialect: Dialect, count: i64) -> String {
     let tokens = tokens(sql, dialect);
     let mut end = u32::MAX;

@@ -9,21 +9,16 @@ use super::chunkable::{self, Divisible, WhyNotDivisible};
 use super::parser::{Name, name, parse, targets};
 use crate::sql::{Cursor, Dialect, Function, Token, abridged, spliced, tokens};
 
-/// What is done to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verb {
-    /// INSERT
     Insert,
-    /// REPLACE
     Replace,
-    /// UPDATE
     Update,
-    /// DELETE
     Delete,
 }
 
 impl Verb {
-    /// The word that begins such a statement.
+    /// The SQL keyword.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Insert => "INSERT",
@@ -33,17 +28,16 @@ impl Verb {
         }
     }
 
-    /// The verb that a word is, in any case.
+    /// Parses a keyword, ignoring case.
     pub(crate) fn of_word(word: &str) -> Option<Self> {
         Self::of_trigger(word).or(word.eq_ignore_ascii_case(Self::Replace.word()).then_some(Self::Replace))
     }
 
-    /// Whether it is INSERT or REPLACE.
     pub(crate) const fn inserts(self) -> bool {
         matches!(self, Self::Insert | Self::Replace)
     }
 
-    /// The event of a trigger, by its word.
+    /// Parses the event of a trigger: INSERT, UPDATE or DELETE.
     pub(crate) fn of_trigger(word: &str) -> Option<Self> {
         [Self::Insert, Self::Update, Self::Delete].into_iter().find(|verb| verb.word().eq_ignore_ascii_case(word))
     }
@@ -52,27 +46,25 @@ impl Verb {
 /// A statement that changes rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// What it does.
     pub verb: Verb,
     /// The tables whose rows change.
     pub changed: Vec<Name>,
-    /// Every table that it names, those that change included.
+    /// Every table that the statement names, including those that it changes.
     pub named: Vec<Name>,
-    /// Rows change each for itself, unless the statement [reads its own table](Self::reads_its_own), so that it may run on some of
-    /// them and then on the others. Or why it may not.
+    /// How the statement can run in chunks, or why it cannot. Callers must also check [`Self::reads_its_own`].
     pub divisible: Result<Divisible, WhyNotDivisible>,
-    /// An INSERT that names its rows.
+    /// The statement is an INSERT that lists its rows, without a query.
     pub lists: bool,
     /// The list of columns of an INSERT, where it has one.
     pub fills: Vec<String>,
-    /// An UPDATE that changes no row again that it has changed: it sets columns to values that do not depend on them.
+    /// The statement is an idempotent UPDATE: its values are not volatile, and do not depend on the columns that it sets.
     pub settles: bool,
-    /// It needs what an earlier statement of its session left: a variable, the last AUTO_INCREMENT value, ...
+    /// The statement depends on state of its session: a variable, the last AUTO_INCREMENT value, ...
     pub needs_session: bool,
 }
 
 impl Change {
-    /// Whether the rows are the same after it has run once more.
+    /// Whether the statement is idempotent: a second run leaves the same rows.
     pub(crate) fn may_run_twice(&self) -> bool {
         self.settles || matches!(self.verb, Verb::Delete | Verb::Replace)
     }
@@ -141,7 +133,7 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
     })
 }
 
-/// Whether a value depends on more than the row, such as chance or the time.
+/// Whether an UPDATE assigns a volatile value, such as a random number or the time.
 fn has_volatile(update: &ast::Update) -> bool {
     a_value_has(
         update,
@@ -157,7 +149,7 @@ fn reads_set(update: &ast::Update, named: &[Name]) -> bool {
         }
         _ => None,
     };
-    // A table may have two names in a statement.
+    // Different qualifiers prove different columns only if no table appears under two aliases.
     let is_twice = |table: &Name| named.iter().filter(|other| other.1.eq_ignore_ascii_case(&table.1)).count() > 1;
     let one_name_each = !named.iter().any(is_twice);
     let is_set = |of: Option<&str>, column: &str| {
@@ -200,7 +192,7 @@ fn read(sql: &str) -> Option<ast::Statement> {
     Some(statement)
 }
 
-/// The statement without the words after its verb that say how rows are written, and which the parser does not know everywhere.
+/// Blanks out modifiers such as IGNORE and LOW_PRIORITY, which sqlparser does not accept in every statement.
 fn without_options(sql: &str, dialect: Dialect) -> String {
     const OPTIONS: &[&str] = &["DELAYED", "HIGH_PRIORITY", "IGNORE", "LOW_PRIORITY"];
     let tokens = tokens(sql, dialect);
@@ -244,7 +236,7 @@ fn joined(sql: &str, dialect: Dialect) -> Option<String> {
 #[derive(Default)]
 struct StatementFacts {
     tables: Vec<Name>,
-    /// What WITH gives a name is no table.
+    /// The names of common table expressions (WITH), which are not tables.
     own_names: Vec<String>,
     aggregates: bool,
 }
@@ -274,7 +266,7 @@ impl Visitor for StatementFacts {
     }
 }
 
-/// Whether an INSERT names its rows itself, and no query gives them.
+/// Whether an INSERT lists its rows instead of selecting them.
 fn lists(insert: &ast::Insert) -> bool {
     insert.source.as_deref().is_none_or(|source| matches!(*source.body, ast::SetExpr::Values(_)))
 }

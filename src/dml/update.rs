@@ -1,4 +1,4 @@
-//! An UPDATE in its pieces.
+//! The columns that an UPDATE sets, and the values and rows that it reads.
 
 use std::collections::BTreeSet;
 
@@ -9,20 +9,19 @@ use crate::sql::{Dialect, Token, comma_separated, text_of, tokens};
 /// What an UPDATE sets and reads. Names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpdateShape {
-    /// The columns that it sets, without those that it sets to themselves so that ON UPDATE leaves them alone.
+    /// The columns that the UPDATE sets, except those set to themselves to suppress ON UPDATE.
     pub sets: BTreeSet<String>,
-    /// A query that reads what its values and its condition read.
+    /// A SELECT that reads the same columns and tables as the UPDATE's values and condition.
     pub reads: String,
-    /// `FROM .. WHERE ..`: its rows.
+    /// The `FROM .. WHERE ..` that selects the rows to be updated.
     pub rows: String,
-    /// It has a WHERE.
     pub has_condition: bool,
-    /// Its whole condition is that this column is NULL, and no value reads the column.
+    /// The column `c`, where the whole condition is `c IS NULL` and no assigned value reads `c`.
     pub only_where_null: Option<String>,
 }
 
 impl UpdateShape {
-    /// `None` for other statements, and for an UPDATE that cannot be divided.
+    /// `None` for other statements, and for an UPDATE that cannot run in chunks.
     pub fn of(change: &Change, sql: &str, dialect: Dialect) -> Option<Self> {
         let divisible = change.divisible.as_ref().ok().filter(|_| change.verb == Verb::Update)?;
         let all = tokens(sql, dialect);
@@ -34,7 +33,7 @@ impl UpdateShape {
             let (target, value) = (&assignment[..sign], &assignment[sign + 1..]);
             if !target.iter().map(name).eq(value.iter().map(name)) || !value.last()?.is_name() {
                 sets.insert(column.to_lowercase());
-                // DEFAULT is no expression of a query.
+                // DEFAULT is not valid in a select list.
                 values.extend(text_of(sql, value).filter(|value| !value.eq_ignore_ascii_case("DEFAULT")));
                 words.extend(value.iter().map(name));
             }
@@ -45,7 +44,7 @@ impl UpdateShape {
             [column, is, null] if is.is_word(sql, "IS") && null.is_word(sql, "NULL") => Some(name(column)),
             _ => None,
         };
-        // A comment may end the line.
+        // The newline ends a trailing line comment in the condition.
         let rows = format!("FROM {} WHERE ({written}\n)", text_of(sql, clauses.tables)?);
         Some(Self {
             sets,
