@@ -18,175 +18,168 @@ use crate::sql::Dialect;
 /// One statement, read and judged.
 #[derive(Clone, Debug)]
 pub struct Analysis {
-    /// 1-based.
+    /// The statement's number in the plan, from 1.
     pub index: usize,
-    /// Where it stands, and the session that it runs in.
+    /// The statement's text and position, and the session that it runs in.
     pub source: StatementSource,
-    /// 1-based, in characters.
+    /// The column at which the statement begins in its line, in characters from 1.
     pub column: usize,
-    /// How it was read. The server must read it alike.
+    /// The dialect in which the statement was parsed. The server must parse it in the same one.
     pub dialect: Dialect,
-    /// What it acts on.
     pub effect: StatementEffect,
-    /// The rows that are there when it runs, and what it does to them.
     pub data: DataConcerned,
-    /// The columns of its table that it adds, drops or renames, by their names before and afterwards.
+    /// The columns that the statement adds, drops or renames, by both their old and their new names.
     pub columns: Vec<String>,
-    /// What it is to a plan.
     pub role: StatementRole,
-    /// What is known of the rows that it writes.
     pub backfill: RowChangeFacts,
-    /// What becomes of the limits that it sets, for itself or for those after it.
+    /// Notes on how the timeouts that the statement sets (`max_statement_time`, `lock_wait_timeout`) are treated.
     pub limits: Vec<Reason>,
-    /// What speaks for and against each method.
     pub methods: MethodFacts,
-    /// What the server will do.
+    /// The algorithm and lock that the server will use, according to the rules.
     pub judgement: Judgement,
-    /// What a server did with it on empty copies of its tables.
+    /// What the server did with the statement on empty copies of its tables.
     pub rehearsal: ScratchResult,
-    /// Its table afterwards, as far as the rules know it.
+    /// The table's definition after the statement, as far as the rules know it.
     pub after: Option<Arc<Table>>,
-    /// What it gives a server to do.
+    /// The work that the statement causes on a node, for the estimate.
     pub job: Job,
-    /// How to undo it.
+    /// The statement's inverse, if it has one.
     pub rollback: Option<Rollback>,
-    /// It only says DISABLE KEYS or ENABLE KEYS.
+    /// The statement is only DISABLE KEYS or ENABLE KEYS.
     pub switches_keys: bool,
-    /// Why the server would refuse it.
+    /// Why the server would refuse the statement.
     pub problems: Vec<Refusal>,
-    /// How a run tells whether it has run, and whether it may send it again.
+    /// How a run finds out whether the statement took effect, and whether it may be sent again.
     pub idempotence: Idempotence,
-    /// An earlier statement has made a trigger on its table.
+    /// An earlier statement of the migration has created a trigger on this statement's table.
     pub new_trigger: bool,
-    /// Views, triggers, routines and events that fail after it.
+    /// Views, triggers, routines and events that the statement breaks.
     pub dependents: Vec<Dependent>,
-    /// Tables and views whose absence or presence matters to it, and which it does not change.
+    /// Tables and views whose existence matters to the statement, although it does not change them.
     pub mentions: Vec<TableName>,
-    /// The statement that it is a part of; alone, where it runs as it was written.
+    /// Which of the user's statements this one comes from, and which part it is if that one was split.
     pub part_of: PartOf,
-    /// Its text with the expressions of the migration's own functions in the place of their calls.
+    /// The statement's text, with calls of functions that the migration creates replaced by their expressions.
     pub inlined: Option<String>,
 }
 
 /// The rows that are there when a statement runs, and what it does to them.
 #[derive(Clone, Debug)]
 pub struct DataConcerned {
-    /// The tables of today in which the rows are that it works on; `None` when it works on none, or they are unknown.
+    /// The tables that hold the affected rows before the migration, whose sizes set the cost. `None`: no rows, or unknown.
     pub weighs: Option<Vec<TableName>>,
-    /// The databases that it drops.
+    /// The databases that the statement drops.
     pub drops: Vec<String>,
-    /// Its table is new in this plan, and empty.
+    /// The statement's table is created by this plan, and inherits no existing rows.
     pub fresh: bool,
-    /// It works on a table that the plan has made, and that holds no row yet.
+    /// The table is `fresh`, and no earlier statement has written rows to it.
     pub empty: bool,
-    /// What it asks the rows.
+    /// Row checks that can run while planning, on the present rows.
     pub data_checks: Vec<DataCheck>,
-    /// What it asks the rows when its turn comes, because statements before it change them.
+    /// Row checks that must wait until just before the statement runs, because earlier statements change the rows.
     pub late_checks: Vec<LateCheck>,
-    /// What it asks the rows that it meets, should today's not do.
+    /// What is needed to build the row checks again, in case the present rows turn out not to be those that the statement meets.
     pub rows_met: RowsMet,
-    /// What it destroys of today's data, and where the rows are.
+    /// The existing data that the statement destroys, each loss with the present location of its rows.
     pub destroys: Vec<(Loss, Rows)>,
-    /// Why it destroys data although the policy keeps what is dropped.
+    /// Why the statement destroys data although the policy has `keep_dropped`.
     pub not_kept: Option<String>,
-    /// What it drops and keeps.
+    /// The dropped columns and tables that are kept for `restore`.
     pub keeps: Vec<Keeps>,
 }
 
-/// What is known of a statement that writes rows, or that rests on such statements.
+/// What is known about a row change, or about a schema change that depends on earlier row changes.
 #[derive(Clone, Debug, Default)]
 pub struct RowChangeFacts {
-    /// How it is run, where it changes rows.
     pub rows: Option<RowWork>,
     /// Why a change of rows cannot be run in chunks.
     pub whole: Option<String>,
-    /// It changes few rows, by its text or by the server's own estimate.
+    /// The statement changes few rows, judging by its text or by the server's estimate.
     pub few: bool,
-    /// It is an INSERT that lists its rows.
+    /// The statement is an INSERT that lists its rows.
     pub lists: bool,
-    /// The server numbers the rows that it adds to a table which the migration has made.
+    /// The statement inserts into a table that the migration has created, and leaves the ids to AUTO_INCREMENT.
     pub seeds_ids: bool,
-    /// It makes a table and fills it from a query, in one transaction.
+    /// The statement is CREATE TABLE .. SELECT, which fills the table in one transaction.
     pub filled: bool,
-    /// The writes of clients that are to be watched for it.
+    /// The client writes that triggers must record or fence before this statement.
     pub watches: Vec<WantedWatch>,
 }
 
 /// What speaks for and against each method.
 #[derive(Clone, Debug)]
 pub struct MethodFacts {
-    /// What stands before its text when it is sent, so that all nodes run it with the settings of the migration.
+    /// A `SET STATEMENT .. FOR ` prefix, or nothing, so that all nodes run the statement with the migration's settings.
     pub carried: String,
-    /// Where its own limit of time can be lifted in its text.
+    /// The byte offset at which another setting can override the statement's own `SET STATEMENT max_statement_time`.
     pub lift_at: Option<u32>,
-    /// Why it would do something else on the other nodes when it is sent to one of them.
+    /// Why the statement, sent in TOI, would have another result on the other nodes than on the one that receives it.
     pub stays_here: Option<Reason>,
-    /// What of it depends on the time zone.
+    /// The part of the statement that depends on the time zone.
     pub zone_use: Option<ZoneUse>,
-    /// What gives all nodes the same rows, where this statement would not.
+    /// A rewrite that gives all nodes the same rows, where the statement as written would not.
     pub deterministic: Option<DeterministicRewrite>,
-    /// The same in several statements that are cheaper, and what each gives a server to do.
+    /// Cheaper statements that together do the same, each with its work on a node.
     pub split: Vec<(SplitPart, Job)>,
-    /// What a roll of it rests on.
+    /// The conditions under which the statement can run in RSU, node by node.
     pub rolling: Rolling,
-    /// What would let triggers keep more of these conditions.
+    /// A preparation that would let guard triggers enforce more of the conditions in `rolling`.
     pub preparation: Option<Preparation>,
-    /// How new columns would do it, where they can.
+    /// How to make the change with shadow columns, where that is possible.
     pub shadow_column: Option<ShadowColumn>,
-    /// Why they cannot, as a part of a sentence.
+    /// Why shadow columns are not possible, as a fragment of a message.
     pub no_shadow: Option<String>,
-    /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
+    /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
     pub copy: Option<Result<TableCopy, Vec<Reason>>>,
-    /// What else would be possible.
+    /// Other ways to make the change, as advice for the user.
     pub alternatives: Vec<Reason>,
 }
 
-/// Where a statement comes from that runs in several.
+/// Where a planned statement comes from, when one of the user's statements is replaced by several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartOf {
-    /// The number of the statement in the texts, 1-based.
+    /// The number of the user's statement in the input, from 1.
     pub written: usize,
     /// 1 for the first part.
     pub number: usize,
-    /// How many there are.
+    /// The number of parts.
     pub of: usize,
 }
 
-/// Statements that are to run in several, by their numbers in the texts: the texts of the parts.
+/// The SQL that replaces some of the user's statements, keyed by their numbers in the input.
 pub type Replacements = BTreeMap<usize, Vec<String>>;
 
-/// What texts ask for.
+/// The analyzed statements of all input texts.
 #[derive(Clone, Debug, Default)]
 pub struct Analyses {
-    /// The statements, in order.
     pub statements: Vec<Analysis>,
-    /// What each file was taken for.
+    /// A summary of each file, such as the framework that it was recognised as.
     pub files: Vec<FileSummary>,
 }
 
 impl Analysis {
-    /// What is evaluated of a SET or a query before the migration has made anything.
+    /// The SQL with which a SET or query is evaluated while planning, when the migration's own functions do not exist yet.
     pub(crate) fn to_try(&self) -> &str {
         self.inlined.as_deref().unwrap_or(&self.source.sql)
     }
 
-    /// Whether its table has triggers when it runs. `today` is what the nodes say of the tables, perhaps under other names.
+    /// Whether the statement's table will have triggers when it runs. `today` has the present tables, perhaps under other names.
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());
         self.new_trigger || names.any(|name| today.get(name).is_some_and(|facts| !facts.triggers.is_empty()))
     }
 
-    /// Whether the server would take it, as far as its text and the tables show.
+    /// Whether the server would accept the statement, as far as its text and the tables show.
     pub fn fits(&self) -> bool {
         self.problems.is_empty() && self.judgement.refused().is_none()
     }
 
-    /// Whether it is a schema change that the server would take.
+    /// Whether the statement is a schema change that the server would accept.
     pub(crate) fn is_valid_change(&self) -> bool {
         self.role == StatementRole::Change && self.fits()
     }
 
-    /// The codes of the reasons for which the server would not take it.
+    /// The reason codes for which the server would reject the statement.
     pub(crate) fn refusing(&self) -> Vec<String> {
         let written = self.judgement.refused().map(|reason| reason.code.as_str());
         self.problems.iter().map(|refusal| refusal.code).chain(written).map(ToOwned::to_owned).collect()

@@ -32,14 +32,14 @@ use crate::plan::{
 use crate::sql::{Dialect, Position};
 
 impl Analysis {
-    /// What a row change concerns.
+    /// Records the tables, privileges and likely size of a row change.
     fn take_rows(&mut self, change: &Change, database: Option<&str>) {
         self.effect.tables = backfill::tables(&change.named, database);
         self.effect.needs = backfill::needs(change, database);
         let changed = backfill::tables(&change.changed, database);
         self.effect.names.clone_from(&changed);
         self.effect.object = changed.first().map(ToString::to_string);
-        // An INSERT adds as many rows as its query reads, about.
+        // INSERT .. SELECT adds about as many rows as it reads, so the source tables set its cost.
         let adds = matches!(change.verb, Verb::Insert | Verb::Replace) && !change.lists;
         let read: Vec<TableName> =
             self.effect.tables.iter().filter(|table| !changed.contains(table)).cloned().collect();
@@ -57,18 +57,17 @@ struct Written<'s> {
     text: &'s str,
     dialect: Dialect,
     tree: &'s Statement,
-    /// The default database in force.
     database: Option<&'s str>,
 }
 
 impl Written<'_> {
-    /// The database of its table.
+    /// The database of the statement's table.
     fn home(&self) -> Option<&str> {
         self.tree.objects.first().and_then(|name| name.database_or(self.database))
     }
 }
 
-/// A statement on the tables that the ones before it leave.
+/// The result of applying a statement to the schema that the earlier statements leave.
 struct Judged {
     applied: Applied,
     judgement: Judgement,
@@ -76,18 +75,17 @@ struct Judged {
     data: DataConcerned,
 }
 
-/// What the statements so far leave for those after them.
+/// Analyzes statements in order, tracking the schema, session and transactions that each one leaves for the next.
 pub(crate) struct StatementAnalyzer<'c> {
-    /// Where the statement that is being read comes from.
     part_of: PartOf,
     analyses: Vec<Analysis>,
-    /// The places of those that destroy data.
+    /// The positions in `analyses` of the statements that destroy data.
     destructive: Vec<usize>,
-    /// The migration has made a trigger. It might run for each row that is filled.
+    /// The migration has created a trigger, which the backfill of a shadow column might fire for each row.
     makes_trigger: bool,
     session: SessionState,
     profile: ServerProfile,
-    /// As the servers have it, whatever the session sets.
+    /// The servers' global settings, unaffected by the migration's SET statements.
     global: ServerProfile,
     local: Local,
     transactions: Transactions,
@@ -123,7 +121,6 @@ impl<'c> StatementAnalyzer<'c> {
         }
     }
 
-    /// The analyses.
     pub(crate) fn end(mut self) -> Vec<Analysis> {
         if let Some((index, reason)) = self.transactions.never_committed() {
             self.analyses[index - 1].role = StatementRole::Unsupported(reason);
@@ -133,7 +130,7 @@ impl<'c> StatementAnalyzer<'c> {
         self.analyses
     }
 
-    /// Reads a statement.
+    /// Parses and analyzes the next statement.
     pub(crate) fn statement(&mut self, input: Input<'_>) {
         let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
             input;
@@ -153,7 +150,7 @@ impl<'c> StatementAnalyzer<'c> {
         self.transactions.follow(&tree, text, dialect, &role, self.analyses.len() + 1);
         let judged = self.apply(written, &role);
         let mut analysis = self.analyze(written, role, judged);
-        // A query may fail, and end the migration.
+        // A query whose result is unused still runs, because its failure would end the migration.
         let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
         match analysis.role {
             StatementRole::Rows => self.follow_rows(&mut analysis, routine),
@@ -169,7 +166,7 @@ impl<'c> StatementAnalyzer<'c> {
         self.analyses.push(analysis);
     }
 
-    /// What a statement is to the plan, in the session that it meets.
+    /// Classifies a statement, refusing it where the current session state makes it unsafe.
     fn role(&self, written: Written<'_>) -> StatementRole {
         let Written { text, dialect, tree, .. } = written;
         let role = role(tree, text, dialect);
@@ -181,7 +178,7 @@ impl<'c> StatementAnalyzer<'c> {
         objection.map_or(role, StatementRole::Unsupported)
     }
 
-    /// Runs a statement on the tables as they are at this point.
+    /// Applies a statement to the catalog, and collects its cost, row checks and data loss.
     fn apply(&mut self, written: Written<'_>, role: &StatementRole) -> Judged {
         let Written { text, dialect, tree, database, .. } = written;
         let name = tree.objects.first();
@@ -221,7 +218,7 @@ impl<'c> StatementAnalyzer<'c> {
         Judged { applied, judgement, watches, data }
     }
 
-    /// What the server will do.
+    /// Predicts the algorithm and lock that the server will use.
     fn judge(&mut self, written: Written<'_>, applied: &Applied) -> Judgement {
         let Written { text, tree, .. } = written;
         let mut judgement = judge(tree, text, applied, &self.profile);
@@ -283,7 +280,7 @@ impl<'c> StatementAnalyzer<'c> {
             alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
             copy,
         };
-        // It may be the one that the statement makes.
+        // CREATE, ALTER or DROP DATABASE gets no default database: that may be the very one that it creates.
         let default = database.filter(|_| !is_database).map(ToOwned::to_owned);
         let (file, line, sql) = (file.to_owned(), position.line, text.to_owned());
         let filled =
@@ -316,9 +313,9 @@ impl<'c> StatementAnalyzer<'c> {
         }
     }
 
-    /// What each node would compute by itself for the rows that are there.
+    /// The values that each node would compute separately for existing rows, so that the nodes could differ.
     fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
-        // An UPDATE in the place of the same statement has put the values there already.
+        // In a rewritten statement, the UPDATE just before this part has already stored the values.
         let puts = |last: &Analysis| last.role == StatementRole::Rows && last.part_of.written == self.part_of.written;
         if judged.data.empty || self.part_of.of > 1 && self.analyses.last().is_some_and(puts) {
             return None;
@@ -327,13 +324,13 @@ impl<'c> StatementAnalyzer<'c> {
         own_values(written.tree, written.text, before, after, written.dialect, self.local.time_zone())
     }
 
-    /// What a copying tool would be asked for.
+    /// The request for pt-online-schema-change, or why it cannot run the statement.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
         let mut copy =
             table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
         if let Ok(copy) = &mut copy {
-            // They are asked when the statements before have run: the table is then as the statement meets it.
+            // These row checks run just before the copy, so they are written for the table as the earlier statements leave it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());
             let by_then = data_checks_then(written, applied, &there);
             copy.guards = by_then.into_iter().filter(|check| check.blind.is_none()).map(|check| check.some()).collect();
@@ -341,9 +338,9 @@ impl<'c> StatementAnalyzer<'c> {
         Some(copy)
     }
 
-    /// Follows a row change, and says how it is run. `routine` is what it does where it is a call or a block.
+    /// Records a row change, and works out its chunks and transaction. `routine` describes it if it is a CALL or a block.
     fn follow_rows(&mut self, analysis: &mut Analysis, routine: Option<Routine>) {
-        // It is sent as it was written, and may be megabytes.
+        // Keep no second copy of the text: a row change is sent as written, and may be megabytes long.
         analysis.judgement.execute = String::new();
         let database = analysis.source.database.clone();
         let database = database.as_deref();
@@ -374,7 +371,7 @@ impl<'c> StatementAnalyzer<'c> {
         }
     }
 
-    /// Whether the server numbers the rows that a statement adds to a table which the migration has made.
+    /// Whether an INSERT leaves the ids to AUTO_INCREMENT, in a table that the migration has created.
     fn seeds_ids(&self, change: &Change, table: &TableName) -> bool {
         let known = |catalog: &Catalog| catalog.table(Some(&table.database), &table.table).table().cloned();
         let is_left_out = |name: &str| change.fills.iter().all(|filled| !filled.eq_ignore_ascii_case(name));
@@ -384,7 +381,7 @@ impl<'c> StatementAnalyzer<'c> {
                 .is_some_and(|it| it.columns.iter().any(|it| it.auto_increment && is_left_out(&it.name)))
     }
 
-    /// What a statement asks the rows: those of today, or, where statements before it change them, those that it will meet.
+    /// A statement's row checks. They run while planning, or just before the statement if earlier ones change its rows.
     fn questions(
         &self,
         written: Written<'_>,
@@ -393,7 +390,7 @@ impl<'c> StatementAnalyzer<'c> {
         is_changed: bool,
     ) -> (Vec<DataCheck>, Vec<LateCheck>) {
         let (tree, home) = (written.tree, written.home());
-        // The table cannot be determined.
+        // Without a database the table is unknown, so there is nothing to check.
         if home.is_none() {
             return Default::default();
         }
@@ -407,7 +404,7 @@ impl<'c> StatementAnalyzer<'c> {
             let asked = by_then.filter(|check| check.blind.is_none() && fails(check));
             return (Vec::new(), asked.map(LateCheck::from).collect());
         }
-        // A parent without a database is of the child's.
+        // A foreign key's parent table without a qualifier is in the child's database.
         let parent = |name: &ObjectName| Parent {
             rows: self.origins.of(name, home, self.catalog),
             table: self.catalog.table(name.database_or(home), &name.name.value).table().cloned(),
@@ -416,7 +413,7 @@ impl<'c> StatementAnalyzer<'c> {
         (asked.collect(), Vec::new())
     }
 
-    /// Follows a statement that runs in the session and changes no row.
+    /// Tracks the effect of a SET or query on the session, and returns it as a step for the run.
     fn step(&mut self, tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> SessionStep {
         let assignments = if let Body::Set(assignments) = &tree.body { assignments.as_slice() } else { &[] };
         for assignment in assignments.iter().filter(|one| one.scope != Scope::User) {
@@ -430,9 +427,9 @@ impl<'c> StatementAnalyzer<'c> {
         !matches!(self.catalog.table(name.database_or(database), &name.name.value), Lookup::Absent)
     }
 
-    /// The tables of today in which the rows are that a statement works on.
+    /// The present tables that hold the rows that a statement works on. Their sizes set its cost.
     fn weighs(&self, tree: &Statement, database: Option<&str>, read: Option<&[TableName]>) -> Option<Vec<TableName>> {
-        // What partition maintenance reads of another table is all that it reads.
+        // A partition operation that validates another table reads only that table.
         let other: Vec<&ObjectName> =
             others(tree).filter(|(op, _)| op.reads_the_other()).map(|(_, table)| table).collect();
         let names = if other.is_empty() { tree.objects.iter().collect() } else { other };
@@ -467,7 +464,7 @@ fn parts(
     parts.into_iter().map(with_job).collect()
 }
 
-/// What a statement asks of the rows once the statements before it have run.
+/// A statement's row checks, written for the tables as the earlier statements leave them.
 fn data_checks_then(written: Written<'_>, applied: &Applied, rows: &Rows) -> Vec<DataCheck> {
     let parent = |name: &ObjectName| Parent {
         rows: Rows::In(TableName::new(name.database_or(written.home()).unwrap_or_default(), &name.name.value), None),

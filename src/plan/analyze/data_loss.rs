@@ -1,4 +1,4 @@
-//! How much a statement destroys, and of what is there today.
+//! Which existing data a statement destroys, and how much.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::ddl::model::{Applied, Catalog, Table};
 use crate::ddl::{Loss, Lost, Reason};
 use crate::plan::{Destroyed, Rolling, Rows, Situation, size};
 
-/// The code of the reason that names a loss, and of the word by which a person accepts it.
+/// The reason code for data loss, which is also the word for `--accept`.
 pub(crate) const DATA_LOSS: &str = "data-loss";
 
 impl fmt::Display for Destroyed {
@@ -26,12 +26,12 @@ impl Destroyed {
         format!("{}{}{}", self.loss, rows.unwrap_or_default(), not_kept.unwrap_or_default())
     }
 
-    /// The statement that keeps it, where there is one.
+    /// Advice that names a MODIFY which would keep the values, if there is one.
     pub fn instead(&self) -> Option<String> {
         self.loss.keep.as_ref().map(|keep| format!("MODIFY keeps the values: {keep}"))
     }
 
-    /// As the first reason of its statement.
+    /// The loss as a reason in the plan.
     pub(crate) fn reason(&self) -> Reason {
         Reason::new(DATA_LOSS, self.to_string())
     }
@@ -50,8 +50,8 @@ pub(crate) fn thousands(number: impl ToString) -> String {
     text
 }
 
-/// The losses that concern data of today, each with the place where its rows are: what the plan itself has made holds
-/// nothing yet. `origins` is what it was before the statement, whose tables it knows.
+/// Keeps the losses that concern existing data, each with the location of its rows: tables and columns that the plan itself
+/// creates hold nothing to lose. `origins` is the state before the statement.
 pub(crate) fn of_today(
     losses: &[Loss],
     applied: &Applied,
@@ -84,12 +84,12 @@ pub(crate) fn of_today(
     found
 }
 
-/// Whether a column of the table at this point is none of today's.
+/// Whether `column` of the table `now` was added by the plan, so that `today` does not have it.
 fn is_new(column: &str, now: Option<&Table>, today: &Table) -> bool {
     now.and_then(|table| table.column(column)).is_some_and(|column| today.column_by_id(column.id).is_none())
 }
 
-/// What a statement destroys, with the sizes of today.
+/// Adds the present row counts and sizes to a statement's losses.
 pub(crate) fn measured(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> Vec<Destroyed> {
     let sizes = situation.sizes;
     let mut found = Vec::new();

@@ -17,7 +17,7 @@ use crate::verify::{Object, ObjectKind};
 /// Accepting this code allows a statement after which a trigger fails, and with it the writes that run it.
 pub(crate) const TRIGGER_FAILS: &str = "trigger-fails";
 
-/// Whether a statement may take something away that others name.
+/// Whether a statement may remove or rename something that views, triggers or routines refer to.
 pub(crate) fn takes(tree: &Statement, sql: &str) -> bool {
     use Kind as K;
     match &tree.body {
@@ -26,7 +26,7 @@ pub(crate) fn takes(tree: &Statement, sql: &str) -> bool {
         _ => {}
     }
     match tree.kind {
-        // Without a tree it is an unknown clause.
+        // An ALTER or index statement that gets here was not parsed, so assume the worst.
         K::AlterTable
         | K::DropIndex
         | K::CreateIndex
@@ -60,7 +60,7 @@ pub(crate) fn columns(tree: &Statement) -> Vec<String> {
     names
 }
 
-/// A new column counts, because it can change what a name in a trigger or view means.
+/// Whether a clause may break dependent objects. ADD COLUMN counts: it can change what a name in a trigger or view means.
 fn clause_takes(operation: &Operation) -> bool {
     use Operation as O;
     match operation {
@@ -82,7 +82,7 @@ pub fn dependents(analyses: &[Analysis], before: &Catalog, programs: &[Program])
     Dependencies::after(analyses, before, programs).end()
 }
 
-/// What the statements take away, by the number of the statement that does.
+/// The tables, columns, keys and routines that are gone after the plan, each with the number of the statement that removes it.
 pub fn taken(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Vec<(usize, Thing)> {
     let dependencies = Dependencies::after(analyses, before, programs);
     let gone = dependencies.lost.iter().filter(|(thing, _)| !dependencies.is_there(thing));
@@ -102,13 +102,13 @@ fn table_name(name: &ObjectName, database: Option<&str>) -> TableName {
     TableName::new(name.database_or(database).unwrap_or_default(), &name.name.value)
 }
 
-/// An object as it is compared.
+/// The object with its names in lower case, for use as a map key.
 fn key(object: &Object) -> Object {
     Object::new(object.kind, object.database.to_lowercase(), object.name.to_lowercase())
 }
 
 impl Dependencies {
-    /// Follows the statements to their end.
+    /// The state after all valid schema changes have been applied.
     fn after(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Self {
         let mut new = Self {
             dialect: before.settings.dialect,
@@ -160,7 +160,7 @@ impl Dependencies {
         self.programs_follow(&tree, analysis, database);
     }
 
-    /// What a table had and has no more.
+    /// Records the columns and keys that a table has lost, and a change in its number of visible columns.
     fn compare(&mut self, name: &TableName, was: &Table, now: &Table, index: usize) {
         let columns = was.columns.iter().filter(|column| now.column(&column.name).is_none());
         let keys = was.keys.iter().filter(|key| now.key(&key.name).is_none());
@@ -174,7 +174,7 @@ impl Dependencies {
         }
     }
 
-    /// The same for an unknown table.
+    /// Records lost columns and keys from the statement's clauses alone, for a table whose definition is unknown.
     fn by_clauses(&mut self, name: &TableName, tree: &Statement, index: usize) {
         let gone = tree.operations().into_iter().filter_map(|operation| match operation {
             Operation::DropColumn { name: column, .. } | Operation::RenameColumn { from: column, .. } => {
@@ -194,7 +194,7 @@ impl Dependencies {
         }
     }
 
-    /// Views, triggers, routines and events come, go and move.
+    /// Tracks the views, triggers, routines and events that a statement creates, drops or renames.
     fn programs_follow(&mut self, tree: &Statement, analysis: &Analysis, database: Option<&str>) {
         let names: Vec<TableName> = tree.objects.iter().map(|name| lower(&table_name(name, database))).collect();
         let dropped = match tree.kind {
@@ -206,7 +206,7 @@ impl Dependencies {
             Kind::DropPackageBody => ObjectKind::PackageBody,
             Kind::DropEvent => ObjectKind::Event,
             Kind::DropTable => {
-                // Its triggers go with a table.
+                // Dropping a table drops its triggers.
                 self.programs
                     .retain(|_, program| !program.on.as_ref().is_some_and(|(table, _)| names.contains(&lower(table))));
                 return;
@@ -235,7 +235,7 @@ impl Dependencies {
         }
     }
 
-    /// A view may come back with fewer columns.
+    /// Records the columns that a view loses when it is replaced.
     fn replaced(&mut self, program: &Program, index: usize) {
         let Some(old) = self.programs.get(&key(&program.object)) else { return };
         if let (Some(was), Some(now)) = (old.columns(), program.columns()) {
@@ -245,7 +245,7 @@ impl Dependencies {
         }
     }
 
-    /// Triggers go with their table, and so does what it has lost.
+    /// Moves a renamed table's triggers and lost columns to its new name. Also renames views.
     fn renamed(&mut self, tree: &Statement, database: Option<&str>) {
         let table = |name: &ObjectName| table_name(name, database);
         let pairs: Vec<(TableName, TableName)> = match &tree.body {
@@ -279,7 +279,7 @@ impl Dependencies {
         }
     }
 
-    /// Whether it is there in the end.
+    /// Whether `thing` exists after the last statement.
     fn is_there(&self, thing: &Thing) -> bool {
         let table = |name: &TableName| self.catalog.table(Some(&name.database), &name.table);
         let program =
@@ -328,7 +328,7 @@ impl Dependencies {
                 let object = program.object.clone();
                 let dependent = Dependent { index, object, needs: needs.clone(), sure, stops };
                 if sure {
-                    // What uses an object that fails, fails with it.
+                    // Breakage is transitive: whatever uses a broken object fails too.
                     let through = format!("the {} {}, which fails", program.object.kind.word(), program.object);
                     let next = match (key.kind, &program.on) {
                         (ObjectKind::View, _) => Some(Thing::Table(name)),
@@ -371,7 +371,7 @@ pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
     Some(Reason::new(TRIGGER_FAILS, text))
 }
 
-/// The other objects that fail, in one sentence for each way.
+/// Warnings about broken dependents: one for those that fail for certain, one for those that may.
 pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
     const MOST: usize = 20;
     let mut reasons = Vec::new();

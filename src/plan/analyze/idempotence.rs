@@ -1,4 +1,5 @@
-//! What a statement leaves to see, and whether it may be sent once more: a run asks both when the answer to it was not heard.
+//! Whether a statement visibly changes a definition, and whether it is safe to send again. A run needs both when the server's
+//! answer was lost.
 
 use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
 use crate::ddl::model::{Applied, Table};
@@ -19,7 +20,7 @@ fn must_show(tree: &Statement, applied: &Applied) -> bool {
         Body::DropIndex(drop) => !drop.if_exists,
         _ => false,
     };
-    // A column that is dropped and added again may be what it was.
+    // Dropping a column and adding it again may leave the same definition.
     let same = applied.before.as_deref().zip(applied.after.as_deref());
     let is_same = |(before, after): (&Table, &Table)| before.same_definition(after) || replaces_key(before, after);
     certain && !trades_keys(tree) && !same.is_some_and(is_same)
@@ -31,7 +32,7 @@ fn replaces_key(before: &Table, after: &Table) -> bool {
     implicit(after) < implicit(before) && after.keys.len() == before.keys.len()
 }
 
-/// Whether it drops keys and adds some. The server leaves one that is the same where it stands.
+/// Whether a statement both drops and adds keys. If they are identical, the server leaves the definition as it was.
 fn trades_keys(tree: &Statement) -> bool {
     use Operation as O;
     let any = |wanted: fn(&O) -> bool| tree.operations().into_iter().any(wanted);
@@ -51,12 +52,12 @@ fn always_shows(operation: &Operation) -> bool {
     }
 }
 
-/// Whether the statement may be sent again when it is unknown whether it ran, and no definition shows it. Rows thrown away
-/// twice, names swapped back or a sequence restarted are no small thing, so only definitions and maintenance count.
+/// Whether a statement may be sent again when no definition shows whether it ran. Only definitions and maintenance qualify: a
+/// repeat must not discard rows, swap names back or restart a sequence.
 fn repeatable(tree: &Statement) -> bool {
     const HEADS: &[&str] = &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
     let once = match &tree.body {
-        // OR REPLACE throws away what was written to the first one.
+        // A second CREATE OR REPLACE would discard the rows written since the first.
         Body::CreateTable(create) => create.or_replace || !create.unknown.is_empty(),
         Body::Sequence(sequence) => sequence.or_replace || tree.kind == Kind::AlterSequence,
         Body::CreateIndex(create) => !create.unknown.is_empty(),
@@ -75,7 +76,7 @@ fn reaches_others(tree: &Statement) -> bool {
     !tree.kind.is_on_one_table() || matches!(tree.body, Body::Opaque) || tree.operations().iter().any(renames)
 }
 
-/// Rows go, or change places: an exchange that is repeated is undone.
+/// Whether a clause is unsafe to repeat, because it discards or moves rows. A second EXCHANGE PARTITION undoes the first.
 fn only_once(operation: &Operation) -> bool {
     use PartitionOp as P;
     match operation {

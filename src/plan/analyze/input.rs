@@ -4,23 +4,22 @@ use crate::dml::Routine;
 use crate::plan::{PartOf, StatementRole};
 use crate::sql::{Dialect, Position};
 
-/// A statement in its place, not yet parsed.
+/// A statement with its position and context, not yet parsed.
 pub(crate) struct Input<'a> {
     pub(crate) file: &'a str,
-    /// The database that its file is applied to.
+    /// The tenant database that the statement's file is applied to.
     pub(crate) tenant: Option<&'a str>,
     pub(crate) position: Position,
     pub(crate) text: &'a str,
     pub(crate) dialect: Dialect,
-    /// The default database in force.
     pub(crate) database: Option<&'a str>,
-    /// What it is to the plan, where its text does not show it.
+    /// The statement's role, where the caller has already decided it and the text does not show it.
     pub(crate) known: Option<StatementRole>,
     pub(crate) part_of: PartOf,
-    /// The user's statement, where this one stands in its place.
+    /// The user's original statement, where this one replaces it.
     pub(crate) written: Option<&'a str>,
-    /// What the session runs before it, each with its default database.
+    /// The SETs and queries that the session runs before this statement, each with its default database.
     pub(crate) steps: Vec<(Option<&'a str>, &'a str)>,
-    /// What it does, where it calls procedures that the texts do not hold.
+    /// The effects of a CALL of procedures that the migration does not define.
     pub(crate) routine: Option<Routine>,
 }

@@ -1,4 +1,4 @@
-//! Texts become analyses: each statement parsed, and judged on the tables and the session that those before it leave.
+//! Analysis: each statement is parsed, and judged on the schema and the session that the earlier ones leave.
 
 pub(crate) mod analysis;
 pub(crate) mod analyzer;

@@ -16,22 +16,20 @@ use crate::sql::Dialect;
 pub struct Named {
     /// The first name without a database, where there is no default one: no server could find it.
     pub unqualified: Option<UnqualifiedName>,
-    /// Tables.
     pub tables: BTreeSet<TableName>,
     /// Databases that are dropped, with whatever they hold.
     pub dropped: BTreeSet<String>,
-    /// Something is taken away that views, triggers or routines may name.
+    /// A statement removes or renames something that views, triggers or routines may refer to.
     pub takes: bool,
-    /// The columns that new keys begin with, and those that get another name, in lower case.
+    /// The first columns of new keys, and renamed columns, in lower case. They may affect the implicit key of a foreign key.
     pub key_columns: BTreeSet<String>,
 }
 
 /// A name that needs a database and has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnqualifiedName {
-    /// The name.
     pub name: String,
-    /// Where it stands: `FILE:LINE:COLUMN`.
+    /// The position of the name: `FILE:LINE:COLUMN`.
     pub place: String,
 }
 
@@ -60,10 +58,10 @@ impl Named {
     }
 }
 
-/// The CREATE statements of procedures and how they are read, by `database.name` in lower case.
+/// The CREATE statements of procedures with their dialects, by `database.name` in lower case.
 type Definitions = BTreeMap<String, (String, Dialect)>;
 
-/// What a CALL or a block does, where it holds no DDL and calls nothing but these procedures.
+/// The effects of a CALL or block; `None` if it has DDL or calls a procedure that is not in `known`.
 pub(crate) fn routine(text: &str, dialect: Dialect, database: Option<&str>, known: &Definitions) -> Option<Routine> {
     let definition = |(home, name): &Name| {
         let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
@@ -77,7 +75,7 @@ pub(crate) fn routine(text: &str, dialect: Dialect, database: Option<&str>, know
 pub(crate) struct Procedures(Definitions);
 
 impl Procedures {
-    /// Follows a statement. Where it is a call or a block that holds no DDL, returns what it does.
+    /// Remembers a CREATE PROCEDURE. For a CALL or block without DDL, returns its effects.
     pub(crate) fn follow(
         &mut self,
         tree: &Statement,
@@ -97,7 +95,7 @@ impl Procedures {
     }
 }
 
-/// The tables besides its own that a statement's partitions change hands with.
+/// The other tables of a statement's partition operations, as in EXCHANGE PARTITION .. WITH TABLE.
 pub(crate) fn others(tree: &Statement) -> impl Iterator<Item = (&PartitionOp, &ObjectName)> {
     tree.operations().into_iter().filter_map(|operation| match operation {
         Operation::Partition(op) => Some((&**op, op.other_table()?)),
@@ -162,7 +160,8 @@ pub(crate) fn read_by(
     Some(tables(change.named.get(1..)?, database))
 }
 
-/// The views, the tables of triggers and grants, and those that a new table is filled from.
+/// Tables and views that a statement refers to without altering them as tables: views, the targets of triggers and grants, and
+/// the sources of CREATE TABLE .. SELECT.
 pub(crate) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dialect: Dialect) -> Vec<TableName> {
     use Kind as K;
     let skipped = match tree.kind {
@@ -206,7 +205,7 @@ fn unqualified(tree: &Statement, database: Option<&str>) -> Option<String> {
     first.filter(|_| lives_in_one).map(|name| name.name.value.clone())
 }
 
-/// Whether what a statement of that kind names is tables.
+/// Whether the objects that this kind of statement names are tables.
 pub(crate) fn of_tables(kind: Kind) -> bool {
     use Kind as K;
     matches!(

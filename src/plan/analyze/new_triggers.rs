@@ -8,7 +8,7 @@ use crate::plan::facts::TableName;
 pub(crate) struct NewTriggers(Vec<(TableName, Vec<TableName>)>);
 
 impl NewTriggers {
-    /// Follows a statement that touches these objects. Returns whether one of them has such a trigger.
+    /// Tracks a statement on the objects `names`. Returns whether one of them has a trigger that the migration created.
     pub(crate) fn follow(&mut self, kind: Kind, names: &[TableName]) -> bool {
         match (kind, names) {
             (Kind::CreateTrigger, [trigger, table]) => self.0.push((trigger.clone(), vec![table.clone()])),

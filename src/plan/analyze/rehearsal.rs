@@ -1,5 +1,5 @@
-//! What a server did with a statement on an empty copy of its table, held against what the rules say. Where they differ, the
-//! more expensive answer counts.
+//! Compares the rehearsal of a statement on an empty copy of its table with the rules' prediction. Where they differ, the more
+//! expensive answer counts.
 
 use crate::ddl::{Algorithm, Moves, Reason};
 use crate::plan::{Analysis, ServerChoice};
@@ -12,17 +12,18 @@ impl ServerChoice {
     }
 }
 
-/// The reason that the rules and the server differ.
+/// The reason code for a rehearsal that contradicts the rules.
 const DIFFERS: &str = "server-differs";
 
 impl Analysis {
-    /// Takes over what the server did on an empty copy.
+    /// Records the algorithm and lock that the server chose in the rehearsal, and raises the prediction if they are costlier.
     pub(crate) fn take_server_choice(&mut self, played: ServerChoice) {
         self.rehearsal.on_empty_copy = Some(played);
         let Some(algorithm) = self.judgement.algorithm else { return };
         let lock = self.judgement.lock;
         let rules = ServerChoice { algorithm, lock };
-        // What is demanded by a variable is not what the server would need. Where the rules lack a fact, they take the worst.
+        // A cheaper result is no contradiction where a variable demands a copy, or where the rules lacked a fact and assumed the
+        // worst.
         let demanded = self.judgement.reasons.iter().any(|reason| reason.code == reason_code::DEMANDS_COPY);
         let cheaper = played.algorithm <= algorithm && played.lock <= lock;
         if played == rules || cheaper && (demanded || !self.judgement.certain) {
@@ -48,7 +49,7 @@ impl Analysis {
         }
     }
 
-    /// Says that the server leaves another definition than the rules foresee. Its own one counts from then on.
+    /// Reports that the rehearsal left another table definition than the rules predict. The plan uses the server's.
     pub(crate) fn leaves_other(&mut self, table: &str) {
         self.differs(format!(
             "On an empty copy the server left another definition of {table} than the rules of this program foresee. The plan \

@@ -1,23 +1,23 @@
-//! Statements of a migration that change no schema: which of them shape the session of what follows, and which have
-//! no business in a schema change. And settings wherever else they stand: in SET STATEMENT, and in stored programs.
+//! Classifies a migration's statements: schema change, row change, session setting, skipped or refused. Also checks the settings
+//! in SET STATEMENT and in stored programs.
 
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
 use crate::dml::sets_sequence;
 use crate::sql::{self, Cursor, Dialect, Function, TokenKind};
 
-/// What a statement is to a plan.
+/// How the plan treats a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementRole {
     /// A schema change: it is judged, and runs by some method.
     Change,
-    /// It shapes the session in which the statements after it run.
+    /// A SET or query that changes the session for later statements.
     Session,
-    /// It changes rows, and runs in its place.
+    /// A row change, which runs at its position in the migration.
     Rows,
-    /// It is left out, because nothing would come of it here. Why, in a sentence.
+    /// Skipped, because it would have no effect here. The text says why.
     LeftOut(&'static str),
-    /// It does not belong here.
+    /// Refused, for this reason.
     Unsupported(Reason),
 }
 
@@ -92,7 +92,7 @@ const MAINTENANCE: &[Kind] = &[
     Kind::UninstallSoname,
 ];
 
-/// What a statement is to a plan. `text` is what it was parsed from.
+/// Classifies a statement. `text` is the SQL that it was parsed from.
 pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRole {
     let refused = |why: Option<Reason>| why.map(StatementRole::Unsupported);
     let own = &statement.set_statement;
@@ -165,7 +165,7 @@ fn of_transaction(text: &str) -> StatementRole {
     StatementRole::LeftOut("Row changes up to COMMIT run as one transaction; schema changes commit by themselves.")
 }
 
-/// `SELECT .. INTO @a`, `SELECT @a := ..`
+/// Whether a query assigns user variables: `SELECT .. INTO @a` or `SELECT @a := ..`.
 fn sets_variables(text: &str, dialect: Dialect) -> bool {
     let tokens = sql::tokens(text, dialect);
     let words = Cursor::new(text, dialect, &tokens);
@@ -177,14 +177,14 @@ fn sets_variables(text: &str, dialect: Dialect) -> bool {
     })
 }
 
-/// Words of a query that an opening parenthesis may follow.
+/// Keywords of queries that can precede `(` without being a function call.
 #[rustfmt::skip]
 const WORDS: &[&str] = &[
     "all", "and", "any", "as", "between", "by", "distinct", "else", "exists", "from", "having", "in", "join", "like",
     "not", "on", "or", "over", "select", "then", "union", "using", "values", "when", "where",
 ];
 
-/// The same of other statements, and of types.
+/// More words that can precede `(` without being a function call: keywords of other statements, and type names.
 #[rustfmt::skip]
 const MORE_WORDS: &[&str] = &[
     "against", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float", "group",
@@ -203,7 +203,7 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
         let name = token.unquoted(text, dialect).to_lowercase();
         let before = at.checked_sub(1);
         let of_another = punct(before, b'.');
-        // `INSERT INTO d.t (a)` names columns there.
+        // In `INSERT INTO d.t (a)` the parenthesis opens a column list, not a call.
         let first = if of_another { at.checked_sub(3) } else { before };
         let calls = punct(Some(at + 1), b'(')
             && !is(first, &["INTO", "INSERT", "REPLACE", "IGNORE", "AS", "WITH", "RECURSIVE"]);
@@ -237,7 +237,8 @@ fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
     Some(Reason::new("query-refused", text))
 }
 
-/// Why the values of a SET cannot be evaluated again in each session, or not read by the server as they are read here.
+/// Why the values of a SET are refused: they cannot be evaluated again in each session, or would make the server parse statements
+/// differently from the plan.
 fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
     let charset =
         assignments.iter().filter(|one| matches!(one.name.as_str(), "names" | "character_set_client" | "sql_mode"));
@@ -256,14 +257,14 @@ fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option
     only_read(text, dialect)
 }
 
-/// The node that gets a statement runs what such a comment holds, and the other nodes skip it (10.11.19).
+/// Refuses a `/*!99997 .. */` comment: the receiving node runs its content, and the other nodes skip it (10.11.19).
 fn for_one_node(text: &str) -> Option<Reason> {
     sql::is_for_one_node(text).then(|| {
         Reason::new("several-statements", "It has a comment /*!99997 .. */, which only one node runs. Leave it out.")
     })
 }
 
-/// Why a query cannot be left out: it keeps what it reads in a file, or calls something that may write.
+/// Why a query is refused instead of skipped: it writes a file, changes rows, or calls a function that may.
 fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
     const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
     let tokens = sql::tokens(text, dialect);
@@ -295,8 +296,7 @@ fn setting_refused(text: impl Into<String>) -> Reason {
     Reason::new("setting-refused", text)
 }
 
-/// A client sends all that stands between two delimiters at once, and a server runs one statement after the other: those
-/// after the first would go unchecked.
+/// Refuses several statements between two delimiters. The server would run them all, and only the first would be checked.
 fn several(text: &str, dialect: Dialect) -> Option<Reason> {
     let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
     (count > 1).then(|| Reason::new(
@@ -308,7 +308,7 @@ fn several(text: &str, dialect: Dialect) -> Option<Reason> {
     ))
 }
 
-/// The first setting that has no place here, and why.
+/// Why the first disallowed assignment of a SET is refused; `None` if all are allowed.
 fn objection(assignments: &[Assignment]) -> Option<Reason> {
     assignments.iter().find_map(|assignment| {
         let name = assignment.name.as_str();
@@ -333,8 +333,8 @@ fn objection(assignments: &[Assignment]) -> Option<Reason> {
     })
 }
 
-/// The node that a statement is sent to reads it in the `sql_mode` of the session, the others in that of its SET STATEMENT (seen on
-/// 10.11.19 and 11.8.9: of `DEFAULT "x"` the one made a string, the others an error). The two must read alike.
+/// Refuses a `SET STATEMENT sql_mode` that changes how the text is parsed. The receiving node parses in the session's mode, the
+/// others in the statement's (10.11.19 and 11.8.9: `DEFAULT "x"` was a string on one, an error on the others).
 fn read_otherwise(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
     let modes = assignments.iter().filter(|one| one.name == "sql_mode").map(|one| one.value.of(text).trim());
     let same = |mode: &str| {
@@ -350,8 +350,8 @@ fn read_otherwise(assignments: &[Assignment], text: &str, dialect: Dialect) -> O
     })
 }
 
-/// Why a stored program must not be made: whoever calls it would write on one node only from then on. Events run by
-/// themselves, and a query that fills a table may call a function.
+/// Refuses a stored program whose body sets one of the [`SWITCHES`]: its caller would then write to one node only. No CALL is
+/// needed for that: events run by themselves, and a query that fills a table may call a function.
 fn of_program(kind: Kind, text: &str, dialect: Dialect) -> Option<Reason> {
     use Kind as K;
     let is_program = matches!(
@@ -401,7 +401,7 @@ fn switch_within(text: &str, dialect: Dialect) -> Option<&'static str> {
     None
 }
 
-/// What becomes of limits that a migration sets for its statements.
+/// Notes for the user on how `max_statement_time` and `lock_wait_timeout` in these assignments are treated.
 pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
     let sets = |name: &str| assignments.iter().any(|one| one.scope == Scope::Session && one.name == name);
     let mut limits = Vec::new();
@@ -419,7 +419,7 @@ pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
     limits
 }
 
-/// Where the limit of a statement's own SET STATEMENT is lifted: after its last setting, of which the last one counts.
+/// The byte offset at which to override a `SET STATEMENT max_statement_time`: after the last setting, because the last one wins.
 pub(crate) fn lift_at(statement: &Statement) -> Option<u32> {
     let limited = statement.set_statement.iter().any(|one| one.name == "max_statement_time");
     statement.set_statement.last().filter(|_| limited).map(|last| last.value.end)

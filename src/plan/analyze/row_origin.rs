@@ -1,5 +1,5 @@
-//! Where the rows of a plan's tables are before it begins: statements rename tables, swap them and make new ones, and
-//! questions to the rows, and sizes, are about the tables as they are today.
+//! Traces the rows of a plan's tables back to where they are before it begins. Statements rename, swap and create tables, but row
+//! checks and sizes must use the tables as they are today.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use crate::plan::facts::TableName;
 /// Where the rows of a table are today.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rows {
-    /// In this table, and its definition of today, where that is known.
+    /// In this existing table, with its present definition if known.
     In(TableName, Option<Arc<Table>>),
-    /// There are none: the plan makes the table, or it is not there.
+    /// There are no rows: the plan creates the table, or it does not exist.
     Nowhere,
-    /// Spread over these tables, in a way that a question cannot follow: partitions change hands.
+    /// Spread over these tables by partition operations, in a way that a row check cannot follow.
     Among(Vec<TableName>),
-    /// The plan makes the table, and fills it from these.
+    /// The plan creates the table, and fills it from these tables.
     Copied(Vec<TableName>),
-    /// Unknown: they come from a query that could not be read.
+    /// The rows come from a query that could not be parsed.
     Unknown,
 }
 
 impl Rows {
-    /// The tables in which they are; `None` when unknown.
+    /// The present tables that hold the rows; `None` when unknown.
     pub fn tables(&self) -> Option<Vec<TableName>> {
         match self {
             Self::In(name, _) => Some(vec![name.clone()]),
@@ -34,7 +34,7 @@ impl Rows {
         }
     }
 
-    /// Some of them, no query can find out which.
+    /// A subset of these rows that no query can single out.
     fn part(&self) -> Self {
         match self {
             Self::In(name, _) => Self::Among(vec![name.clone()]),
@@ -42,7 +42,7 @@ impl Rows {
         }
     }
 
-    /// What two tables have together once rows move between them.
+    /// The origin of a table's rows after they were mixed with those of `other`.
     fn mixed(&self, other: &Self) -> Self {
         match (self.tables(), other.tables()) {
             (Some(one), Some(other)) if one.is_empty() && other.is_empty() => Self::Nowhere,
@@ -71,7 +71,7 @@ impl Origins {
         self.at(name.database_or(database), &name.name.value, catalog)
     }
 
-    /// The same by the names themselves.
+    /// Like [`Self::of`], with the database and table given as strings.
     pub(crate) fn at(&self, database: Option<&str>, table: &str, catalog: &Catalog) -> Rows {
         if let Some(rows) = self.moved.get(&key_of(database, table)) {
             return rows.clone();
@@ -90,8 +90,8 @@ impl Origins {
         }
     }
 
-    /// Follows a statement whose tables were touched. `existed`: the table that it names may have been there before; `read` are
-    /// the tables that the query of CREATE TABLE .. SELECT names.
+    /// Tracks how a statement moves rows; call [`Self::touch`] first. `existed`: its table may have existed before. `read`: the
+    /// source tables of CREATE TABLE .. SELECT.
     pub(crate) fn follow(
         &mut self,
         tree: &Statement,
@@ -102,7 +102,7 @@ impl Origins {
         match &tree.body {
             Body::CreateTable(create) if !create.if_not_exists || !existed => {
                 let rows = match create.source {
-                    // There are seldom more than the tables have together.
+                    // The new table seldom has more rows than its sources together.
                     Some(CreateSource::Query(_)) => read.map_or(Rows::Unknown, Rows::Copied),
                     _ => Rows::Nowhere,
                 };
@@ -154,7 +154,7 @@ impl Origins {
         };
         let rows = |name| self.moved.get(&key(name, database)).unwrap_or(&Rows::Unknown);
         let (here, there) = match op {
-            // What stays is a part of what was there, and a question to all of it is the stricter one.
+            // The remaining rows are a subset of the old ones, so checking all of the old ones is safe.
             PartitionOp::ConvertToTable { .. } => (rows(table).clone(), rows(table).part()),
             PartitionOp::ConvertFromTable { .. } => (rows(table).mixed(rows(other)), Rows::Nowhere),
             _ => (rows(table).mixed(rows(other)), rows(table).mixed(rows(other))),

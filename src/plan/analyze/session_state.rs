@@ -1,7 +1,7 @@
-//! What the statements so far leave in the session of a migration.
+//! The settings and variables that the statements so far leave in a migration's session.
 //!
-//! One session lives from the first statement to the last, and runs every SET and query in its place. Other sessions, such as those of a
-//! roll, get the constant ones again.
+//! One session lives from the first statement to the last, and runs every SET and query in order. Other sessions, such as those
+//! of RSU, replay the constant ones: those that depend on no table, clock or earlier result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +14,17 @@ use crate::sql::{Dialect, Lexer, TokenKind};
 /// The settings and variables at one point of a migration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionState {
-    /// The constant statements so far, and whether each sets variables of the user's own only.
+    /// The statements so far that can be replayed in another session, and whether each sets only user variables.
     constant: Vec<(String, bool)>,
-    /// For each of them, what it copies where, if it does nothing else.
+    /// For each entry of `constant`, its target and source if it is a single plain assignment.
     copies: Vec<Option<Copied>>,
-    /// A setting among them reads a variable.
+    /// A statement in `constant` sets a system variable and reads a user variable.
     settings_read_variables: bool,
     /// Variables whose values depend on rows, on the clock or on earlier statements.
     computed: BTreeSet<String>,
     /// The character set in which the server reads statements, where the migration has set one.
     charset: Option<String>,
-    /// Variables that hold it, as dumps have them.
+    /// User variables that have saved `character_set_client`, as dumps do, with the saved value.
     saved_charsets: BTreeMap<String, Option<String>>,
     /// The migration has chosen an isolation level.
     pub(crate) sets_isolation: bool,
@@ -34,14 +34,14 @@ fn assignments(tree: &Statement) -> &[Assignment] {
     if let Body::Set(assignments) = &tree.body { assignments } else { &[] }
 }
 
-/// The one variable that a SET assigns, and the variable or the literal that it gets.
+/// The target of a SET with one assignment, and the variable or literal that it gets.
 type Copied = (String, String);
 
 fn copied(tree: &Statement, text: &str) -> Option<Copied> {
     let [one] = assignments(tree) else { return None };
     let value = one.value.of(text).to_ascii_lowercase();
     let is_plain = value.chars().all(|char| char.is_ascii_alphanumeric() || "@_',".contains(char));
-    // These set other variables too.
+    // These two also set other character set variables.
     let is_alone = !matches!(one.name.as_str(), "names" | "character_set_connection");
     let sign = if one.scope == Scope::User { "@" } else { "@@" };
     (is_plain && is_alone).then(|| (format!("{sign}{}", one.name), value))
@@ -74,7 +74,7 @@ impl SessionState {
         Some(Reason::new("setting-refused", text?))
     }
 
-    /// Why a schema change cannot run: the server would read its letters in another way than the plan does.
+    /// Why a schema change is refused: it has a character that the session's character set would make the server misread.
     pub(crate) fn against_change(&self, text: &str, dialect: Dialect) -> Option<Reason> {
         let charset = self.charset.as_deref()?;
         let widest = match charset {
@@ -91,7 +91,7 @@ impl SessionState {
         Some(Reason::new("setting-refused", text))
     }
 
-    /// Follows a statement that runs in the session and changes no row.
+    /// Tracks the effect of a SET or query on the session, and returns it as a step for the run.
     pub(crate) fn step(
         &mut self,
         tree: &Statement,
@@ -115,10 +115,10 @@ impl SessionState {
         SessionStep { sql: text.to_owned(), database: database.map(ToOwned::to_owned), constant }
     }
 
-    /// A dump has the same few SETs around each table, and every later statement would carry them all. Where the last ones repeat
-    /// those before them and change nothing by that, they are dropped.
+    /// Drops the latest SETs if they repeat the ones before them without effect. A dump has the same few SETs around each table,
+    /// and every later statement would otherwise carry them all.
     fn drop_repetition(&mut self) {
-        /// `mariadb-dump` has nine around a trigger.
+        /// The longest repeated run of SETs that is looked for. `mariadb-dump` has nine around a trigger.
         const LONGEST: usize = 32;
         let all = self.constant.len();
         let repeats = |length: &usize| {
@@ -149,12 +149,12 @@ impl SessionState {
         }
     }
 
-    /// Follows a row change that may set these variables.
+    /// Marks variables that a row change may set: their values cannot be reproduced in another session.
     pub(crate) fn computes(&mut self, variables: impl IntoIterator<Item = String>) {
         self.computed.extend(variables);
     }
 
-    /// What another session has to run before this statement. Variables are left out where nothing reads them.
+    /// The SETs that another session must replay before this statement. User variables are left out where nothing reads them.
     pub(crate) fn before(&self, text: &str, dialect: Dialect) -> Vec<String> {
         let has_variables = self.constant.iter().any(|(_, only_variables)| *only_variables);
         let all = self.settings_read_variables || has_variables && !SessionUse::of(text, dialect).names.is_empty();

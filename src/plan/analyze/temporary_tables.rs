@@ -1,5 +1,5 @@
-//! Temporary tables. They live in one session, and a migration has several, on more than one node. So it gets tables like any
-//! other, which go when it ends.
+//! Replaces temporary tables with ordinary ones, which are dropped when the migration ends. A temporary table lives in one
+//! session, and a migration uses several, on more than one node.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ pub(crate) fn in_one_session(tree: &Statement) -> Option<Reason> {
     ))
 }
 
-/// What runs in the place of statements that make and drop temporary tables. `before` is what is known of the tables before the
-/// first statement.
+/// The replacements for statements that create and drop temporary tables, and a final DROP of those that are left. `before` is
+/// the schema before the first statement.
 pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
     let dialect = before.settings.dialect;
     let mut found = Replacements::new();
@@ -40,7 +40,7 @@ pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
                 if !plain || !is_new && !there.contains(name) {
                     continue;
                 }
-                // Other engines keep their rows on one node.
+                // Force InnoDB: Galera does not replicate the rows of other engines.
                 let engine = create.options.iter().filter(|option| option.name == "engine");
                 let engine = engine.map(|option| (option.span, "ENGINE=InnoDB"));
                 found.insert(written, vec![lasting(&analysis.source.sql, dialect, engine)]);
@@ -63,7 +63,7 @@ pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
     found
 }
 
-/// The statement without TEMPORARY, and with other texts in some places.
+/// The statement without the word TEMPORARY, and with the replacements in `places` applied.
 fn lasting<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, &'t str)>) -> String {
     let word = tokens(sql, dialect).into_iter().find(|token| token.is_word(sql, "TEMPORARY"));
     let mut places: Vec<(Span, &str)> = word.map(|word| (word.span, "")).into_iter().chain(places).collect();

@@ -1,4 +1,4 @@
-//! Texts become analyses: their statements, read and judged, and not yet decided on. `build` decides.
+//! Turns the input texts into analyses, one for each statement. `build` chooses the methods later.
 
 use super::analyzer::StatementAnalyzer;
 use super::input::Input;
@@ -10,39 +10,33 @@ use crate::migration::{Direction, FileSummary, Framework, Run, Runs, Text, Unrea
 use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
 use crate::sql::{self, Position};
 
-/// Each statement of a plan takes some kilobytes, however short it is.
+/// The limit on a plan's statements: each takes some kilobytes of memory, however short it is.
 const MOST_STATEMENTS: usize = 100_000;
-/// A statement's tree takes some forty times its bytes. By default no server takes a longer one (`max_allowed_packet`).
+/// The limit on a statement's bytes. Its tree takes about forty times as much, and the default `max_allowed_packet` is no larger.
 const LONGEST_STATEMENT: usize = 16 << 20;
 
 /// Texts that are to be planned, and how they are read.
 #[derive(Clone, Copy, Debug)]
 pub struct Analyzer<'a> {
-    /// The texts, in order.
     pub texts: &'a [Text],
-    /// Up or down.
     pub way: Direction,
-    /// The default database.
     pub database: Option<&'a str>,
     /// The server that is to run them.
     pub profile: &'a ServerProfile,
 }
 
 impl Analyzer<'_> {
-    /// Reads the statements with the texts of `instead` in the place of some. Each is judged on `catalog`, which then follows it.
+    /// Analyzes the statements, with the replacements in `instead`. Each is judged on `catalog`, and then applied to it.
     ///
     /// # Errors
-    /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is no SQL.
+    /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is not SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
         let mut analyzer = StatementAnalyzer::new(catalog, self.profile);
         let files = self.each(instead, |input| analyzer.statement(input))?;
         Ok(Analyses { statements: analyzer.end(), files })
     }
 
-    /// Refuses what is too large to be planned, before any time or memory is spent on it.
-    ///
-    /// # Errors
-    /// The first statement beyond a limit.
+    /// Refuses input with too many or too long statements, before any time or memory is spent on planning it.
     pub(crate) fn check_size(&self) -> Result<(), Unreadable> {
         if self.texts.iter().map(|text| text.bytes.len()).sum::<usize>() < MOST_STATEMENTS {
             return Ok(());
@@ -66,17 +60,14 @@ impl Analyzer<'_> {
         Ok(())
     }
 
-    /// What the texts name. They are parsed for that, and not judged.
-    ///
-    /// # Errors
-    /// As [`Analyzer::analyze`].
+    /// The tables and databases that the texts name. The statements are only parsed, not judged.
     pub fn named(&self) -> Result<Named, Unreadable> {
         let (mut named, mut procedures) = Default::default();
         self.each(&Replacements::new(), |input| Named::add(&mut named, input, &mut procedures))?;
         Ok(named)
     }
 
-    /// Hands on each statement that is to run. Returns what the files were taken for.
+    /// Calls `take` for each statement that is to run, after replacements and once for each tenant. Returns the files' summaries.
     fn each(&self, instead: &Replacements, mut take: impl FnMut(Input<'_>)) -> Result<Vec<FileSummary>, Unreadable> {
         let mut written = 0;
         let mut database = self.database.map(ToOwned::to_owned);
@@ -133,7 +124,7 @@ impl Analyzer<'_> {
                 }
                 Ok(())
             })?;
-            // Tenants repeat a file, and of a typed statement there is nothing to say.
+            // List a file once although tenants repeat it, and leave out SQL that was typed on the command line.
             if (text.id.is_some() || file.framework != Framework::Plain) && files.last() != Some(&file) {
                 files.push(file);
             }
@@ -148,11 +139,11 @@ fn turns(text: &Text, kind: Kind) -> impl Iterator<Item = Option<&str>> {
     std::iter::once(tenants.next()).chain(tenants.filter(move |_| kind != Kind::Set).map(Some))
 }
 
-/// The explanation for a call, a block or a prepared text that was followed.
+/// Why a CALL, block or prepared statement is skipped after it was expanded.
 const CHANGES_NOTHING: &str =
     "It changes nothing by itself here: no condition in it holds, or others run what it prepares.";
 
-/// The text may be anything, a file of settings with passwords among them, so it is not sent to a server, and only its
+/// The error for text that is not SQL. It could be a settings file with passwords, so it is never sent to a server, and only its
 /// first words are quoted.
 fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
     let begins = sql::first_words(statement.text);
@@ -165,7 +156,7 @@ fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
     Unreadable { file: file.to_owned(), line: statement.position.line, column: statement.position.column, why }
 }
 
-/// Reads the statements of a plan once more, as its texts were read, and judges them on `catalog`, which then follows them.
+/// Analyzes the statements of an existing plan again. Each is judged on `catalog`, and then applied to it.
 pub(crate) fn reanalyze(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Analysis> {
     let mut analyzer = StatementAnalyzer::new(catalog, profile);
     each_of(plan, profile, |input| analyzer.statement(input));
@@ -188,10 +179,10 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
             dialect = initial;
         }
         let (text, position) = (&planned.source.sql, Position { line: planned.source.line, column: 1 });
-        // What was followed when the plan was made stands in it as its own statements.
+        // A call or block that was expanded while planning is skipped: the statements that it runs are in the plan already.
         let followed =
             planned.idle && matches!(planned.effect.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
-        // Its own step is made anew.
+        // Leave out the statement's own session step, because the analysis adds it again.
         let before = match planned.source.steps.split_last() {
             Some((last, before)) if last.sql == planned.source.sql => before,
             _ => &planned.source.steps[..],

@@ -14,10 +14,10 @@ use crate::sql::{Dialect, quote_name, spliced, tokens};
 /// The code of the reason why a statement that depends on a zone of its own does not run in TOI.
 pub(crate) const OWN_TIME_ZONE: &str = "own-time-zone";
 
-/// The pseudo-variable among a node's globals that shows what its zone does to times.
+/// A pseudo-variable among a node's globals, with the UTC offsets of its time zone. It is used to compare the nodes' zones.
 pub(crate) const UTC_OFFSETS: &str = "utc_offsets";
 
-/// A statement on the tables that the ones before it leave.
+/// A statement with the context that is needed to judge its use of the time zone.
 #[derive(Clone, Copy)]
 pub(crate) struct Subject<'a> {
     pub(crate) tree: &'a Statement,
@@ -25,7 +25,7 @@ pub(crate) struct Subject<'a> {
     pub(crate) dialect: Dialect,
     pub(crate) database: Option<&'a str>,
     pub(crate) applied: &'a Applied,
-    /// Its work on rows; `None` where its table holds none.
+    /// The statement's work on rows; `None` where its table is empty.
     pub(crate) moves: Option<Moves>,
     pub(crate) catalog: &'a Catalog,
 }
@@ -33,16 +33,16 @@ pub(crate) struct Subject<'a> {
 /// What the time zone means for a statement.
 #[derive(Debug, Default)]
 pub(crate) struct InZone {
-    /// What of it depends on the zone, whichever that is.
+    /// The part of the statement that depends on the time zone.
     pub(crate) uses: Option<ZoneUse>,
-    /// Why it must not be sent in TOI.
+    /// Why the statement must not run in TOI.
     pub(crate) against: Option<Reason>,
-    /// What does the same and has a method.
+    /// Equivalent statements that can run safely on all nodes.
     pub(crate) instead: Option<DeterministicRewrite>,
 }
 
 impl Subject<'_> {
-    /// `session` is the zone that the migration has set, where the servers have another one.
+    /// Judges the statement's use of the time zone. `session` is the zone that the migration has set, if it is not the servers'.
     pub(crate) fn in_zone(self, session: Option<&str>, servers: &ServerProfile) -> InZone {
         let uses = zone_use(self.tree, self.applied, self.moves, self.dialect).or_else(|| self.inherited());
         let mut prefixes = self.tree.set_statement.iter().filter(|one| one.name == "time_zone");
@@ -61,7 +61,7 @@ impl Subject<'_> {
         matches!(create.source, Some(CreateSource::Query(_))).then_some("the query")
     }
 
-    /// CREATE TABLE .. SELECT takes over the defaults of the columns that it reads, and the other nodes get them as text.
+    /// The zone-dependent default that CREATE TABLE .. SELECT inherits from a source column. The other nodes get it as text.
     fn inherited(self) -> Option<ZoneUse> {
         let read = read_by(self.tree, self.text, self.database, self.dialect)?;
         let tables = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
@@ -69,7 +69,7 @@ impl Subject<'_> {
         Some(ZoneUse::of_definition(format!("the default of `{}`", column.name)))
     }
 
-    /// The statement without a zone that it has no use for. A query may have one.
+    /// The statement without its needless `SET STATEMENT time_zone`. `None` for CREATE TABLE .. SELECT, whose query may need it.
     fn without_prefix(self) -> Option<DeterministicRewrite> {
         if self.query().is_some() {
             return None;
@@ -77,7 +77,7 @@ impl Subject<'_> {
         let others = self.tree.set_statement.iter().filter(|one| one.name != "time_zone");
         let others: Vec<String> = others.map(|one| format!("{} = {}", one.name, one.value.of(self.text))).collect();
         let bare = self.tree.span.of(self.text);
-        // The two may stand in different executable comments.
+        // The prefix and the statement may be in different executable comments, so such a text is not cut.
         if tokens(self.text, self.dialect).first()?.span.start > 0 {
             return None;
         }
@@ -88,7 +88,8 @@ impl Subject<'_> {
         Some(DeterministicRewrite { statements: vec![sql], updates: false })
     }
 
-    /// A new table cannot roll, but its defaults can: it is made with the current time in their place.
+    /// Splits a CREATE TABLE with zone-dependent defaults. CREATE cannot run in RSU but ALTER can, so the table is created with
+    /// CURRENT_TIMESTAMP defaults, and an ALTER then sets the real ones.
     fn defaults_apart(self) -> Option<DeterministicRewrite> {
         let Body::CreateTable(create) = &self.tree.body else { return None };
         if create.source.is_some() || !self.tree.set_statement.is_empty() {
@@ -138,7 +139,7 @@ fn stays_in_applier(zone: &str) -> Reason {
 
 /// Why a statement that depends on the time zone cannot run on these nodes.
 pub(crate) fn zones_differ(uses: &ZoneUse, nodes: &[NodeObservation]) -> Option<Reason> {
-    // Names do not show it: SYSTEM is the zone of each host, and a server keeps the abbreviation that it has started with.
+    // Compare offsets, not names: SYSTEM is each host's own zone, and a server keeps the abbreviation that it started with.
     let zones = nodes_by(nodes, |facts| facts.global(UTC_OFFSETS).unwrap_or("unknown").to_owned());
     (zones.len() > 1).then(|| {
         let text = format!(

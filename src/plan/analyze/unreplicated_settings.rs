@@ -11,8 +11,8 @@ use crate::ddl::ast::{Assignment, Body, CreateSource, Kind, Scope, Statement};
 use crate::ddl::{Reason, ServerProfile};
 use crate::sql::ServerVersion;
 
-/// Settings that stay where they are set, by name, and how to reach the same on all nodes. `SET STATEMENT` is part of the
-/// text that is sent, except that `old_mode` then comes too late for names of character sets (seen on 10.11.19).
+/// Session settings that TOI does not replicate, each with advice on how to get the same effect on all nodes. `SET STATEMENT` is
+/// replicated with the text, but sets `old_mode` too late for names of character sets (seen on 10.11.19).
 const STAYS: &[(&str, &str)] = &[
     ("alter_algorithm", "Write ALGORITHM= into the statement instead."),
     ("block_encryption_mode", IN_ITS_OWN),
@@ -28,20 +28,20 @@ const STAYS: &[(&str, &str)] = &[
     ("time_zone", ""),
 ];
 
-/// Advice about settings that the plan writes before a statement that has no SET STATEMENT.
+/// The advice for settings that the plan passes on in a SET STATEMENT prefix, unless the statement has one already.
 const IN_ITS_OWN: &str = "Write it into the SET STATEMENT that the statement begins with.";
 
-/// The settings in force that the other nodes do not have.
+/// The session settings in force that TOI would not carry to the other nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Local {
     /// Values as they were written, by name.
     set: BTreeMap<&'static str, String>,
-    /// Variables that keep one of them, and what was in force then.
+    /// User variables that have saved one of these settings, with its value at that time (`None`: the servers' own).
     kept: BTreeMap<String, Option<String>>,
 }
 
 impl Local {
-    /// Follows SET. `global` is what the servers have.
+    /// Tracks the assignments of a SET. `global` has the servers' own settings.
     pub(crate) fn follow(&mut self, assignments: &[Assignment], text: &str, global: &ServerProfile) {
         for assignment in assignments {
             let value = assignment.value.of(text).trim();
@@ -108,7 +108,8 @@ impl Local {
     }
 }
 
-/// Whether a setting can stand in the text. Variables are of one session, and of events the server sends its own text (`log_event.h`).
+/// Whether a setting can be passed in a SET STATEMENT prefix. A value with a variable cannot: it exists in one session only. Nor
+/// can a setting for CREATE or ALTER EVENT, whose text the server rewrites (`log_event.h`).
 fn is_sent(name: &str, value: &str, statement: &Statement) -> bool {
     !value.contains('@')
         && !matches!(statement.kind, Kind::CreateEvent | Kind::AlterEvent)
@@ -125,13 +126,13 @@ fn same(name: &str, value: &str, global: &ServerProfile) -> bool {
     match name {
         "default_storage_engine" | "storage_engine" => global.settings.engine.eq_ignore_ascii_case(value),
         "time_zone" => global.is_in_zone(value),
-        // Nothing goes by it since 11.5 (MDEV-33655).
+        // The server ignores these since 11.5 (MDEV-33655).
         "alter_algorithm" | "old_alter_table" if global.version >= ServerVersion::new(11, 5, 0) => true,
         _ => probe.set(name, value) && probe == *global,
     }
 }
 
-/// Whether a setting decides anything in a statement.
+/// Whether the setting `name` can affect the result of a statement.
 fn matters(name: &str, statement: &Statement) -> bool {
     use Kind as K;
     let alters = matches!(statement.kind, K::AlterTable | K::CreateIndex | K::DropIndex);
@@ -162,7 +163,7 @@ fn matters(name: &str, statement: &Statement) -> bool {
                 || matches!(&statement.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))))
         }
         "time_zone" => false,
-        // It reaches into whatever a statement defines.
+        // This leaves `old_mode`, which can affect anything that a statement defines.
         _ => true,
     }
 }
@@ -173,7 +174,7 @@ mod tests {
     use crate::ddl::model::Catalog;
     use crate::plan::analyze::texts::analyzed;
 
-    /// The last statement.
+    /// The analysis of the last statement.
     fn last(version: &str, statements: &str) -> crate::plan::Analysis {
         let profile = ServerProfile::of(version.parse().unwrap());
         let mut catalog = Catalog::new(profile.settings.clone());

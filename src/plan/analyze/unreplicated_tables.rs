@@ -14,7 +14,7 @@ use crate::verify::ObjectKind;
 /// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
 const SAME_EVERYWHERE: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
 
-/// Longer statements hold the rows of a dump, and call nothing.
+/// Longer statements are not searched for calls: they are the INSERTs of a dump, which call nothing.
 const LONGEST: usize = 100_000;
 
 /// Whether each node keeps rows of its own in a table of this engine.
@@ -34,7 +34,7 @@ impl SchemaSoFar {
         Self { catalog: before.clone(), programs: programs.to_vec() }
     }
 
-    /// Takes over what a statement changes.
+    /// Applies a statement's changes to the tables and stored programs.
     pub(crate) fn follow(&mut self, analysis: &Analysis) {
         if analysis.role != StatementRole::Change
             && !matches!(analysis.effect.kind, Kind::CreateTable | Kind::DropTable)
@@ -43,7 +43,7 @@ impl SchemaSoFar {
         }
         let (tree, database) = (parse(&analysis.source.sql, analysis.dialect), analysis.source.database.as_deref());
         self.catalog.apply(&tree, &analysis.source.sql, database);
-        // It was judged with the settings of the session.
+        // Prefer the analysis's definition of the table, because it took the session's settings into account.
         analysis.after.iter().for_each(|after| self.catalog.insert(after.clone()));
         let named = |program: &Program| {
             let name = lower(&TableName::new(&program.object.database, &program.object.name));
@@ -63,7 +63,7 @@ impl SchemaSoFar {
         }
     }
 
-    /// A table, where the migration names it.
+    /// The current definition of a table, if the migration names it.
     pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
         self.catalog.table(Some(&name.database), &name.table).table().map(AsRef::as_ref)
     }

@@ -5,7 +5,7 @@ use crate::ddl::{Reason, parse};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, SchemaSoFar};
 
-/// Why the server would refuse a statement. `schema` is what the statements before it leave. Measured on 10.11.19.
+/// Why `wsrep_mode` makes the server refuse a statement. `schema` is the state before the statement. Measured on 10.11.19.
 pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
     let refused = |mode: &str, why: String| {
         Some(Reason::new("wsrep-mode", format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))

@@ -23,20 +23,20 @@ type Added = BTreeMap<ColumnName, Column>;
 /// A column, in lower case.
 pub(super) type ColumnName = (TableName, String);
 
-/// A row change.
+/// A row change of the migration, with the columns that it sets and reads.
 #[derive(Clone, Debug)]
 pub(super) struct RowChange {
     pub(super) statement: usize,
-    /// `None`: its effect is unknown.
+    /// `None` where the statement's effect is unknown.
     pub(super) verb: Option<Verb>,
-    /// The tables that it changes.
+    /// The tables that the statement changes.
     pub(super) tables: Vec<TableName>,
-    /// The columns that an UPDATE sets. Empty: any.
+    /// The columns that an UPDATE sets. Empty: the statement may write any column.
     pub(super) sets: BTreeSet<String>,
     pub(super) reads: Uses,
     /// Set for an UPDATE that can run on single rows.
     pub(super) backfill: Option<Backfill>,
-    /// The schema change from which on it cannot run again, and how it could be replayed until then.
+    /// The number of the schema change after which this statement cannot be replayed, and how to replay it until then.
     pub(super) ended: Option<(usize, Option<CatchUp>)>,
 }
 
@@ -65,9 +65,9 @@ impl RowChange {
 pub(super) struct Backfill {
     update: ReplayedUpdate,
     shape: UpdateShape,
-    /// The settings and the default database.
+    /// The SET statements in force, and the default database.
     session: (Vec<String>, Option<String>),
-    /// The columns of its table, in lower case, and whether each has ON UPDATE.
+    /// The table's columns, in lower case, and whether each has ON UPDATE.
     columns: Vec<(String, bool)>,
 }
 
@@ -82,7 +82,7 @@ impl Backfill {
         })
     }
 
-    /// The columns by which its rows are found, in lower case.
+    /// The primary key columns by which a replay finds rows, in lower case.
     pub(super) fn keys(&self) -> impl Iterator<Item = String> {
         self.update.parts.key.iter().map(|column| column.name.to_lowercase())
     }
@@ -95,33 +95,33 @@ impl Backfill {
     }
 }
 
-/// How some UPDATEs are replayed.
+/// How a group of UPDATEs is replayed on the rows that clients have written since.
 #[derive(Clone, Debug)]
 pub(super) struct CatchUp {
-    /// Their table, in lower case.
+    /// The table that the UPDATEs change, in lower case.
     pub(super) table: TableName,
-    /// The first of them.
+    /// The statement number of the first UPDATE.
     pub(super) from: usize,
-    /// The writes after which a row needs them again.
+    /// The client writes after which a row needs the UPDATEs again.
     pub(super) writes: Writes,
     pub(super) replay: Replay,
-    /// The columns that are set to NULL first.
+    /// The columns that a replay resets to NULL before it runs the UPDATEs.
     pub(super) emptied: BTreeSet<ColumnName>,
 }
 
-/// The row changes that hang together with this one through added columns, and how they are replayed, where they can be.
+/// The row changes that are linked to `changes[at]` through added columns, and how to replay them, if that is safe.
 pub(super) fn replayed(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, Option<CatchUp>) {
     let (chain, places) = chain(changes, added, at);
     let catch_up = backfills(changes, &chain, &places).and_then(|backfills| recomputed(&backfills, &places, added));
     (chain, catch_up)
 }
 
-/// How a column is filled again where it is NULL.
+/// How to replay the backfill of a column on the rows where it is still NULL.
 pub(super) fn filled(changes: &[RowChange], added: &Added, place: &ColumnName) -> Option<CatchUp> {
     let sets = |at: &usize| changes[*at].places().any(|set| set == *place);
     let chain: BTreeSet<usize> = (0..changes.len()).filter(sets).collect();
     let mut catch_up = match added.get(place) {
-        // Clients do not know it, so their rows get its default.
+        // Clients do not know the added column, so their rows get its default and are never NULL.
         Some(column) if column.default != ColumnDefault::Null => return None,
         Some(_) => replayed(changes, added, *chain.first()?).1?,
         None => {
@@ -133,7 +133,7 @@ pub(super) fn filled(changes: &[RowChange], added: &Added, place: &ColumnName) -
     Some(catch_up)
 }
 
-/// The UPDATEs that set added columns which this one sets or reads, and so on; and these columns.
+/// The row changes that are transitively linked to `changes[at]` by setting or reading added columns, and those columns.
 fn chain(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, BTreeSet<ColumnName>) {
     let made = |at: usize| changes[at].places().filter(|place| added.contains_key(place));
     let mut chain = BTreeSet::from([at]);
@@ -183,17 +183,18 @@ fn is_outdated(wrote: &RowChange, later: &RowChange) -> bool {
         None => true,
         Some(Verb::Update) if later.sets.is_empty() => later.tables.iter().any(is_read),
         Some(Verb::Update) => later.places().any(|place| wrote.reads(&place)),
-        // Other rows of its own table are nothing to it.
+        // Inserting or deleting other rows of the backfill's own table does not affect its result.
         Some(_) => later.tables.iter().any(|table| !wrote.tables.contains(table) && is_read(table)),
     }
 }
 
-/// Replays backfills of added columns. A column that an UPDATE reads or may pass over is given its first value before.
+/// Builds the replay for backfills of added columns. A column that an UPDATE reads, or may leave unset, is first reset to its
+/// initial value.
 fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnName>, added: &Added) -> Option<CatchUp> {
     let (mut set, mut reset, mut updates) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for (wrote, backfill) in backfills {
         let is_new = |place: &ColumnName| !set.contains(place) && !reset.contains(place);
-        // `SET c = .. WHERE c IS NULL` met every row the first time.
+        // `SET c = .. WHERE c IS NULL` on a new column matched every row the first time, so the replay drops the condition.
         let was_null = |column: &String| {
             let place = wrote.places().find(|place| place.1 == *column);
             place.is_some_and(|place| is_new(&place) && added[&place].default == ColumnDefault::Null)
@@ -225,9 +226,9 @@ fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnNam
         !places.contains(&place) && backfills.iter().any(|(wrote, _)| wrote.reads(&place))
     };
     let columns = backfills.iter().flat_map(|(_, one)| &one.columns).map(|(name, _)| name.clone());
-    // A row with another key may have passed the parts by.
+    // Key columns count as sources: a row whose key changes may move into a range whose chunk is already done.
     let sources: BTreeSet<String> = columns.filter(is_source).chain(backfill.keys()).collect();
-    // A client that knows the new columns keeps them right itself.
+    // A client that writes the new columns itself is trusted, so its rows are not replayed.
     let untouched = places.iter().filter_map(|place| {
         first_value(&added[place]).map(|value| format!("NEW.{} <=> {value}", quote_name(&place.1)))
     });
@@ -251,7 +252,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
     })
 }
 
-/// What an added column holds in the rows that were there, as a literal.
+/// The initial value that an added column has in existing rows, as a literal.
 fn first_value(column: &Column) -> Option<String> {
     match &column.default {
         ColumnDefault::None if column.nullable || column.generated.is_some() || column.auto_increment => None,
@@ -268,7 +269,7 @@ fn first_value(column: &Column) -> Option<String> {
 fn literal_default(column: &Column) -> Option<String> {
     match &column.default {
         ColumnDefault::Null => Some("NULL".to_owned()),
-        // Beside other values b'0' is a text, and 0.1 is no FLOAT.
+        // These literals do not compare reliably: beside other values b'0' is a string, and 0.1 is not exact as a FLOAT.
         ColumnDefault::Literal(text) if !matches!(column.data_type.base, BaseType::Bit | BaseType::Float) => {
             Some(text.clone())
         }
@@ -276,14 +277,14 @@ fn literal_default(column: &Column) -> Option<String> {
     }
 }
 
-/// The condition that an INSERT may have given the column a value.
+/// A trigger condition: an INSERT may have given the column a value other than its default.
 pub(super) fn is_not_default(column: &Column) -> String {
     let name = quote_name(&column.name);
     literal_default(column).map_or_else(|| "TRUE".to_owned(), |value| format!("NOT (NEW.{name} <=> {value})"))
 }
 
-/// The condition that an UPDATE has changed one of these columns. A collation calls texts equal that are not, and the text of a FLOAT
-/// lacks digits, so both are compared.
+/// A trigger condition: the UPDATE has changed one of these columns. Both values and bytes are compared, because a collation
+/// equates different strings, and the text of a FLOAT lacks digits.
 pub(super) fn changed<'a>(columns: impl IntoIterator<Item = &'a String>) -> String {
     let one = |name: &String| {
         format!("NOT (NEW.{0} <=> OLD.{0} AND CAST(NEW.{0} AS BINARY) <=> CAST(OLD.{0} AS BINARY))", quote_name(name))

@@ -17,38 +17,38 @@ use crate::usage::{Known, Reading, Thing, Use, Uses, lower, uses};
 /// The row changes so far, and the columns that the migration has added. Names are in lower case.
 #[derive(Clone, Debug)]
 pub(crate) struct RowHistory {
-    /// What clients know.
+    /// The schema before the migration, which is the one that clients know.
     today: Catalog,
-    /// Names as they are written: a server may tell them apart by case.
+    /// The original spelling of each lower-case table name, because a server may be case-sensitive.
     written: BTreeMap<TableName, TableName>,
     changes: Vec<RowChange>,
     /// Columns that no client knows, as they were when they were added.
     added: BTreeMap<ColumnName, Column>,
 }
 
-/// What a schema change takes away from those who name it.
+/// A table or column that a schema change drops, empties or renames.
 #[derive(Clone, Debug)]
 struct Removed {
     table: TableName,
-    /// `None`: the whole table.
+    /// The removed column; `None` where the whole table is removed.
     column: Option<Column>,
-    /// Its rows are nowhere else, or something else has its name.
+    /// The data is destroyed, or another object takes over the name. False for a plain rename.
     for_good: bool,
-    /// Something else has its name.
+    /// A table or column of the same name exists after the statement.
     is_replaced: bool,
 }
 
 impl Removed {
-    /// Whether a row change has made values of it.
+    /// Whether the row change `wrote` has derived values from the removed table or column.
     fn is_source_of(&self, wrote: &RowChange) -> bool {
         let is_own = wrote.tables.contains(&self.table);
         match (&self.column, wrote.verb) {
             (_, None | Some(Verb::Delete)) => false,
-            // A copy of whole rows is a backup if only columns are dropped.
+            // A `SELECT *` copy does not count when only a column is dropped: it is a backup.
             (Some(column), _) => {
                 wrote.reads.of(&Thing::column(&self.table, &column.name)).is_some_and(|how| how != Use::All)
             }
-            // A table that is changed itself takes its rows along.
+            // A backfill within the table itself counts only for a rename, where its rows live on.
             (None, _) if is_own => !self.for_good && !wrote.reads.columns.is_empty(),
             (None, _) => wrote.reads.of(&Thing::Table(self.table.clone())).is_some(),
         }
@@ -63,12 +63,12 @@ impl Removed {
 }
 
 impl RowHistory {
-    /// `today` is what clients know.
+    /// `today` is the schema before the migration.
     pub(crate) fn new(today: Catalog) -> Self {
         Self { today, written: BTreeMap::new(), changes: Vec::new(), added: BTreeMap::new() }
     }
 
-    /// What clients know.
+    /// The schema before the migration, which is the one that clients know.
     pub(crate) fn today(&self) -> &Catalog {
         &self.today
     }
@@ -77,7 +77,7 @@ impl RowHistory {
         self.written.get(table).unwrap_or(table).clone()
     }
 
-    /// Whether clients may write there. A name that is reassigned may be one that they use.
+    /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
     fn is_theirs(&self, table: &TableName, column: Option<&str>) -> bool {
         let table = self.as_written(table);
         match self.today.table(Some(&table.database), &table.table) {
@@ -87,7 +87,7 @@ impl RowHistory {
         }
     }
 
-    /// Follows a row change. `catalog` is what it finds.
+    /// Records a row change. `catalog` is the schema on which it runs.
     pub(crate) fn rows(&mut self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) {
         let database = analysis.source.database.as_deref();
         let named = change.map(|change| tables(&change.named, database)).unwrap_or_default();
@@ -117,8 +117,8 @@ impl RowHistory {
         });
     }
 
-    /// Follows the schema change with this index, and says which writes of clients are to be watched for it. `after` is the catalog that
-    /// it leaves.
+    /// Records schema change number `index`, and returns the client writes that triggers must watch until it runs. `after` is the
+    /// catalog that it leaves.
     pub(crate) fn schema(
         &mut self,
         index: usize,
@@ -140,7 +140,8 @@ impl RowHistory {
         watches
     }
 
-    /// Rows that clients add after a backfill have NULL in its column.
+    /// The watches for backfilled columns that become NOT NULL: rows that clients insert after the backfill would have NULL
+    /// there.
     fn before_not_null(&self, until: usize, columns: &BTreeSet<ColumnName>) -> Vec<WantedWatch> {
         let theirs = columns.iter().filter(|(table, _)| self.is_theirs(table, None));
         let watch = |place: &ColumnName| {
@@ -153,7 +154,7 @@ impl RowHistory {
         theirs.filter_map(watch).collect()
     }
 
-    /// Notes the backfills that cannot run any more after this statement.
+    /// Marks the backfills that cannot be replayed after statement `index`.
     fn end_backfills(&mut self, index: usize, gone: &[Removed], altered: &Altered) {
         for at in 0..self.changes.len() {
             let wrote = &self.changes[at];
@@ -171,7 +172,8 @@ impl RowHistory {
         }
     }
 
-    /// What clients write to a source after the backfill has read it would be lost with the source.
+    /// The watches for the sources of backfills that this statement removes. What clients write there after the backfill has read
+    /// it would be lost.
     fn before_removal(&self, index: usize, gone: &[Removed]) -> Vec<WantedWatch> {
         let mut watches: Vec<WantedWatch> = Vec::new();
         for gone in gone.iter().filter(|gone| self.is_theirs(&gone.table, gone.column.as_ref().map(|it| &*it.name))) {
@@ -215,7 +217,7 @@ impl RowHistory {
         watches
     }
 
-    /// What a statement takes away. `after` is the catalog that it leaves.
+    /// The tables and columns that a statement drops, empties or renames. `after` is the catalog that it leaves.
     fn gone(&self, tree: &Statement, applied: &Applied, home: Option<&str>, after: &Catalog) -> Vec<Removed> {
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(home)?, &name.name.value));
         let is_there = |table: &TableName| !matches!(after.table(Some(&table.database), &table.table), Lookup::Absent);
@@ -223,7 +225,7 @@ impl RowHistory {
             let is_replaced = is_there(&table);
             Removed { table: lower(&table), column: None, for_good: is_dropped || is_replaced, is_replaced }
         };
-        // Any table that held the new name, earlier in the migration or at its start, has lost it.
+        // A rename affects both names: any table that held the new one, earlier in the migration or at its start, has lost it.
         let moved =
             |from: Option<TableName>, to: Option<TableName>| from.into_iter().chain(to).map(|it| whole(it, false));
         let dropped = |name: &ObjectName| named(name).map(|table| whole(table, true));
@@ -273,7 +275,7 @@ impl RowHistory {
         let table = lower(&written);
         self.written.insert(table.clone(), written);
         for column in after.columns.iter().filter(|column| before.column_by_id(column.id).is_none()) {
-            // A table that gets another name is followed no further.
+            // Added columns are not tracked across a rename of their table.
             if after.name == before.name && !column.on_update_now && !self.is_theirs(&table, Some(&column.name)) {
                 self.added.insert((table.clone(), column.name.to_lowercase()), column.clone());
             }
@@ -281,12 +283,12 @@ impl RowHistory {
     }
 }
 
-/// The columns that a statement keeps and changes.
+/// The columns that a statement redefines without removing them.
 #[derive(Default)]
 struct Altered {
-    /// They hold other values afterwards, or compare them in another way.
+    /// Columns whose type or generating expression changes, so that they may hold other values or compare differently.
     retyped: BTreeSet<ColumnName>,
-    /// They take no NULL any more.
+    /// Columns that become NOT NULL.
     not_null: BTreeSet<ColumnName>,
 }
 

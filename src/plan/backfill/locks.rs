@@ -1,5 +1,5 @@
-//! LOCK TABLES. A lock holds on one node, and a schema change would wait for it. A migration that locks has asked that nobody writes,
-//! so a fence on every node stands in for the lock.
+//! LOCK TABLES in a migration. The lock would hold on one node only, and block schema changes. So a fence keeps writers out
+//! instead: triggers that reject their writes on every node.
 
 use super::wanted_watches::WantedWatch;
 use crate::ddl::ast::Kind;
@@ -8,7 +8,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{Analysis, StatementRole};
 use crate::sql::{Dialect, comma_separated, tokens};
 
-/// Gives the last statement under each lock its watches. `today` is what clients know.
+/// Adds a fence for each LOCK TABLES to the last statement under the lock. `today` is the schema before the migration.
 pub(crate) fn locked(analyses: &mut [Analysis], today: &Catalog) {
     for start in 0..analyses.len() {
         if analyses[start].effect.kind != Kind::LockTables {
@@ -38,7 +38,7 @@ pub(crate) fn locked(analyses: &mut [Analysis], today: &Catalog) {
     }
 }
 
-/// Whether the server gives the locks back at this statement.
+/// Whether the server releases table locks at this statement.
 fn unlocks(analysis: &Analysis) -> bool {
     let begins = || {
         tokens(&analysis.source.sql, analysis.dialect)

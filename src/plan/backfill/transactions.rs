@@ -11,16 +11,16 @@ use crate::sql::{Dialect, tokens};
 /// The transaction that the statements so far leave open.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transactions {
-    /// The BEGIN of it.
+    /// The statement number of the open BEGIN.
     pub(crate) begun: Option<usize>,
     /// `autocommit` is off.
     manual: bool,
-    /// The first row change that is not committed yet.
+    /// The number of the first row change that is not committed yet.
     pending: Option<usize>,
 }
 
 impl Transactions {
-    /// Follows a statement. `index` is its number.
+    /// Tracks the effect of statement number `index` on the open transaction.
     pub(crate) fn follow(
         &mut self,
         tree: &Statement,
@@ -51,14 +51,14 @@ impl Transactions {
         }
     }
 
-    /// The first row change that a server would take back at the end of the session, and why it is refused.
+    /// The first row change that lacks a COMMIT, with the reason for refusing it: the server would roll it back at the end.
     pub(crate) fn never_committed(&self) -> Option<(usize, Reason)> {
         let text = "Its transaction has no COMMIT, so a server would take it back at the end. Add COMMIT.";
         Some((self.pending?, Reason::new("not-committed", text)))
     }
 }
 
-/// How `change` is divided on the tables as they are at this point, or why it cannot be.
+/// How `change` is chunked on the schema at this point of the migration, or why it cannot be.
 pub(crate) fn divided(
     change: &Change,
     text: &str,
@@ -81,7 +81,7 @@ pub(crate) fn divided(
     let Some((name, by)) = known(&(written.clone(), table.clone())) else {
         return Err(format!("`{table}` is not known"));
     };
-    // Each INSERT .. SELECT reserves up to twice as many numbers as it uses.
+    // Each chunk's INSERT .. SELECT reserves up to twice the AUTO_INCREMENT values that it uses, which can exhaust a small type.
     let is_scarce =
         |column: &Column| column.auto_increment && !matches!(column.data_type.base, BaseType::Int | BaseType::BigInt);
     let filled = change.changed.iter().filter(|_| matches!(change.verb, Verb::Insert | Verb::Replace)).find_map(known);
@@ -91,7 +91,7 @@ pub(crate) fn divided(
     parts(change, text, dialect, name, &by)
 }
 
-/// The tables that these names stand for, those whose database is known.
+/// Qualifies names with the default database, leaving out duplicates and names whose database is unknown.
 pub(crate) fn tables(names: &[Name], database: Option<&str>) -> Vec<TableName> {
     let mut tables: Vec<TableName> = Vec::new();
     for (written, table) in names {
@@ -104,7 +104,7 @@ pub(crate) fn tables(names: &[Name], database: Option<&str>) -> Vec<TableName> {
     tables
 }
 
-/// What the account must be allowed.
+/// The privileges that a row change needs.
 pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
     let privileges: &[&str] = match change.verb {
         Verb::Insert => &["INSERT"],
@@ -124,10 +124,10 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
     changes.chain(reads).collect()
 }
 
-/// How many statements that change few rows share a transaction, and how many bytes of text.
+/// The most statements, and the most bytes of SQL, that are batched into one transaction of small row changes.
 const TOGETHER: (usize, usize) = (200, 1 << 20);
 
-/// Numbers the transactions. Neighbours that change few rows share one, because each costs a look at all nodes.
+/// Groups row changes into transactions. Adjacent small changes share one, because each transaction costs a look at all nodes.
 pub(crate) fn units(analyses: &mut [Analysis]) {
     let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
     for session in analyses.split_mut(ends) {
@@ -141,7 +141,7 @@ pub(crate) fn units(analyses: &mut [Analysis]) {
                 unit = Unit { index: last.index, count: last.count + 1, length: last.length + length, ..unit };
             }
             rows.unit = unit.index;
-            // A part is a transaction of its own.
+            // No chunks inside the user's own transaction: each chunk commits by itself.
             if open.is_some() {
                 rows.parts = None;
             }
@@ -150,7 +150,7 @@ pub(crate) fn units(analyses: &mut [Analysis]) {
     }
 }
 
-/// A transaction so far.
+/// A group of row changes that run in one transaction, while it is being collected.
 struct Unit {
     index: usize,
     open: Option<usize>,

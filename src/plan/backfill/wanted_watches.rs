@@ -1,9 +1,9 @@
-//! The watches that the statements of a migration call for.
+//! The watches that a migration needs. A watch is a set of triggers that record or reject the writes of clients to a table.
 
 use crate::plan::Replay;
 use crate::plan::facts::TableName;
 
-/// Conditions over NEW and OLD for each kind of write. `None`: no such write is meant.
+/// Selects writes by a trigger condition on NEW and OLD for each event. `None` selects no write of that kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Writes {
     pub(super) insert: Option<String>,
@@ -29,25 +29,25 @@ pub(super) enum Purpose {
     Lock,
     /// A later statement takes away what a backfill has read.
     Source {
-        /// That, in words.
+        /// The removed column or table, as it is named in messages.
         what: String,
-        /// Its values are nowhere afterwards, or something else has its name.
+        /// The source's data is destroyed, or another object takes over its name.
         for_good: bool,
-        /// Clients are not expected to have left it: it is copied, or its name stays.
+        /// Clients probably still write to the source: its rows are copied elsewhere, or its name stays in use.
         in_use: bool,
     },
     /// A column that a backfill has filled becomes NOT NULL.
     NotNull,
 }
 
-/// A watch that the statements call for, before methods and privileges are known.
+/// A request for triggers that record or reject client writes between two statements, before methods and privileges are known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WantedWatch {
     pub(super) table: TableName,
     pub(super) from: usize,
     pub(super) until: usize,
     pub(super) purpose: Purpose,
-    /// The writes that must not pass the fence.
+    /// The client writes that the triggers reject while the fence is up.
     pub(super) fenced: Writes,
     /// The writes after which a row needs the backfill again, and that backfill.
     pub(super) replay: Option<(Writes, Replay)>,
@@ -58,7 +58,6 @@ impl WantedWatch {
         Self { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None }
     }
 
-    /// The table.
     pub fn table(&self) -> &TableName {
         &self.table
     }

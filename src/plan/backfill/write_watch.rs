@@ -14,33 +14,33 @@ use crate::plan::{
 };
 use crate::sql::quote_name;
 
-/// Accepting this code lets what clients write during a long backfill be lost with its source.
+/// The `--accept` code for losing what clients write to the source of a long backfill, when that source is removed.
 const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
-/// The reason that says which writes fail, and for how long.
+/// The code of the reason that says which client writes fail, and for how long.
 pub(crate) const WRITES_FENCED: &str = "writes-fenced";
-/// A variable that is set in the sessions of the migration. The triggers let these pass.
+/// A user variable that marks the migration's own sessions. The triggers ignore their writes.
 pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS: &str = "written_key";
 
 impl Watch {
-    /// The fence that stands for a lock on a table.
+    /// The fence that replaces LOCK TABLES on a table.
     pub(crate) fn of_lock(table: TableName) -> Self {
         WantedWatch::of_lock(table, 0, 0).watch(0, None, "")
     }
 }
 
-/// What becomes of a wanted watch.
+/// Whether a requested watch gets its triggers, is skipped, or makes the plan refuse the statement.
 enum Outcome {
     Watched(Watch, Reason),
-    /// Nothing is watched, and the plan says so or need not.
+    /// No triggers are created. The reason, if any, tells the user so.
     Unwatched(Option<Reason>),
     Refused(Reason),
 }
 
-/// Gives the statements the watches that these analyses want, or refuses a statement before which writes would be lost.
+/// Attaches the requested watches to the planned statements, or refuses a statement before which client writes would be lost.
 pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
     let all =
         analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
@@ -64,7 +64,7 @@ pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], s
 }
 
 impl WantedWatch {
-    /// `within` are the statements from the first to the last.
+    /// Decides between replay, fence, no triggers and refusal. `within` are the statements that the watch spans.
     fn outcome(
         &self,
         number: usize,
@@ -141,7 +141,7 @@ impl WantedWatch {
                     "What clients write to {what} from statement {from} on is lost with it, as on a single server. {why}"
                 ),
             ))),
-            // The rows are checked before the statement is sent.
+            // A NOT NULL change is safe without triggers, because the rows are checked before it is sent.
             Purpose::Source { .. } | Purpose::NotNull => Outcome::Unwatched(None),
         }
     }
@@ -172,13 +172,13 @@ impl WantedWatch {
     fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
         let records = *purpose != Purpose::Lock;
-        // All locks of a table have one name, and share its triggers.
+        // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
         let digest = Sha256::digest(format!("{table} {}", if records { number + 1 } else { 0 }));
         let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let name = format!("{GUARD_PREFIX}w{digest}");
         let key = replay.and_then(|(_, replay)| replay.updates.first());
         let key = key.map_or_else(String::new, |update| update.parts.literals_of_new());
-        // It comes before the look at the lock: who raises the fence waits for the records that are not committed yet.
+        // The trigger records the key before it tests the lock, so that raising the fence can wait for uncommitted records.
         let record = match records {
             true => format!(
                 "INSERT INTO {}.{WRITTEN_KEYS} (watch, row_key) VALUES ('{name}', JSON_ARRAY({key})); ",
@@ -189,7 +189,7 @@ impl WantedWatch {
         let watched = replay.map_or(fenced, |(watched, _)| watched);
         let trigger = |event: &str, watched: Option<&str>, fenced: Option<&str>| {
             let trigger = format!("{name}_{}", event.to_ascii_lowercase());
-            // After the schema change a column that it names is gone (1054).
+            // The handler ignores error 1054: after the schema change, a column that the trigger names is gone.
             let create = format!(
                 "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN \
                  DECLARE EXIT HANDLER FOR 1054, 1146 BEGIN END; \

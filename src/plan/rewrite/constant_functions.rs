@@ -1,6 +1,6 @@
-//! Functions that a migration makes to ask the server about itself: `CREATE FUNCTION is_new() .. RETURN VERSION() > '10'`.
+//! Inlines functions that a migration creates to ask about the server: `CREATE FUNCTION is_new() .. RETURN VERSION() > '10'`.
 //!
-//! They are not there yet when the plan tries a SET or a query, so their expression is tried in their place. The run sends the
+//! They do not exist yet when the plan evaluates a SET or a query, so their expression is evaluated instead. The run sends the
 //! statement as it was written.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,12 +16,12 @@ use crate::sql::{Cursor, Dialect, body, replaced, tokens};
 pub(crate) struct ConstantFunctions {
     /// The expressions, by `database.name` in lower case.
     expressions: BTreeMap<String, String>,
-    /// Those that the session has called. Each new session of the run calls them again.
+    /// The functions that the session has called. Each new session of the run calls them again.
     called: BTreeSet<String>,
 }
 
 impl ConstantFunctions {
-    /// Follows a statement. Says why it cannot run, where it takes away a function that a later session needs.
+    /// Tracks CREATE and DROP FUNCTION. Refuses one that replaces or drops a function which a later session must call again.
     pub(crate) fn follow(
         &mut self,
         tree: &Statement,
@@ -65,7 +65,7 @@ impl ConstantFunctions {
     }
 }
 
-/// What a CREATE FUNCTION returns, where it is such a function.
+/// The expression that a CREATE FUNCTION returns, if the function is constant and has no parameters.
 fn expression(create: &str, dialect: Dialect) -> Option<&str> {
     let words = tokens(create, dialect);
     let has_no_parameter = words
@@ -73,7 +73,7 @@ fn expression(create: &str, dialect: Dialect) -> Option<&str> {
         .any(|three| three[0].is_punct(b'(') && three[1].is_punct(b')') && three[2].is_word(create, "RETURNS"));
     let [only] = body(create, dialect)[..] else { return None };
     let (verb, expression) = only.of(create).split_at_checked("RETURN".len())?;
-    // A block may choose whether it returns at all.
+    // A RETURN inside a branch or loop may not be reached.
     let branches =
         words.iter().any(|word| word.span.start < only.start && word.is_any(create, &["THEN", "DO", "LOOP", "REPEAT"]));
     let uses = SessionUse::of(expression, dialect);
@@ -91,7 +91,7 @@ mod tests {
     use crate::plan::StatementRole;
     use crate::plan::analyze::texts::analyzed;
 
-    /// What is tried of the last statement; `None` where it is refused.
+    /// The SQL that the plan evaluates for the last statement; `None` where it is refused.
     fn tried(function: &str, then: &str) -> Option<String> {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let sql = format!("CREATE FUNCTION {function}; {then}");

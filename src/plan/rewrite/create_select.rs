@@ -4,7 +4,7 @@ use crate::ddl::ast::{Body, CreateSource, CreateTable, Statement};
 use crate::ddl::{DeterministicRewrite, Reason};
 use crate::sql::{Dialect, Span, Token, find_outside, tokens};
 
-/// The table and its query.
+/// The definition and the query of a CREATE TABLE .. SELECT.
 fn filled(tree: &Statement) -> Option<(&CreateTable, Span)> {
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
@@ -17,9 +17,10 @@ fn on_duplicates(text: &str, query: Span, dialect: Dialect) -> Option<Token> {
     before.filter(|token| !token.is_word(text, "AS")).last().filter(|token| token.is_any(text, &["IGNORE", "REPLACE"]))
 }
 
-/// The two statements; `None` where the table has columns of its own, and the query gives other ones.
+/// Splits CREATE TABLE .. SELECT into an empty table and an INSERT. `None` where that is not possible, as when the statement
+/// declares columns of its own.
 pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<DeterministicRewrite> {
-    /// No LIMIT may follow these.
+    /// Clauses after which `LIMIT 0` cannot be appended.
     const ENDS: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
     let (create, query) = filled(tree)?;
     let asked = query.of(text);
@@ -39,7 +40,7 @@ pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Op
     })
 }
 
-/// Why the statement must not be sent as it is: the node that replicates it with a duplicate row is voted out (10.11.19).
+/// Refuses CREATE TABLE .. IGNORE or REPLACE SELECT: the node that replicates it with a duplicate row is voted out (10.11.19).
 pub(crate) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
     let word = on_duplicates(text, filled(tree)?.1, dialect)?.text(text);
     let text = format!(

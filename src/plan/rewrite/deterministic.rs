@@ -12,11 +12,8 @@ use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analyses, Analysis, Analyzer};
 
 impl Analyzer<'_> {
-    /// Reads the texts with `instead` in the place of some statements, and with what gives all nodes the same rows in the place of
-    /// others. `instead` has both afterwards. `sizes` is what the nodes say of the tables.
-    ///
-    /// # Errors
-    /// As [`Analyzer::analyze`].
+    /// Analyzes the texts with the replacements in `instead`, and rewrites the statements that would give the nodes different
+    /// rows. Those rewrites are added to `instead`. `sizes` has the present facts of the tables.
     pub(crate) fn analyze_deterministic(
         &self,
         catalog: &mut Catalog,
@@ -45,7 +42,7 @@ impl Analyzer<'_> {
         let parts = self.analyze(&mut after, &all)?;
         let fails = |analysis: &&Analysis| {
             let ours = found.contains_key(&analysis.part_of.written);
-            // What needs a zone of its own can still roll.
+            // A part that needs the session's own time zone is no failure if it can run in RSU.
             let stays = |why: &Reason| {
                 why.code != OWN_TIME_ZONE || analysis.methods.rolling.compatibility.verdict == Verdict::Unsafe
             };
@@ -66,13 +63,13 @@ impl Analyzer<'_> {
     }
 }
 
-/// Whether what stands for a statement would run triggers, which ALTER TABLE does not.
+/// Whether the deterministic rewrite of a statement has an UPDATE that would fire triggers, which ALTER TABLE does not.
 pub(crate) fn runs_triggers(analysis: &Analysis, sizes: &BTreeMap<TableName, TableFacts>) -> bool {
     analysis.methods.deterministic.as_ref().is_some_and(|deterministic| deterministic.updates)
         && analysis.has_triggers(sizes)
 }
 
-/// Whether the table of a statement is the same in the end, whichever way was taken.
+/// Whether a statement's table ends with the same definition after the rewritten `parts` as after the `whole` statement.
 pub(crate) fn ends_alike(analysis: &Analysis, parts: &Catalog, whole: &Catalog) -> bool {
     let end = |catalog: &Catalog| {
         let name = analysis.effect.tables.first()?;
@@ -80,7 +77,7 @@ pub(crate) fn ends_alike(analysis: &Analysis, parts: &Catalog, whole: &Catalog) 
     };
     match (end(parts), end(whole)) {
         (Some(parts), Some(whole)) => parts.same_definition(&whole),
-        // What a query makes is only known to a server.
+        // The definition of a table that a query creates is known only to the server.
         (None, None) => true,
         _ => false,
     }

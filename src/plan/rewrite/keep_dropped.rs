@@ -1,4 +1,4 @@
-//! Statements that drop columns or tables become statements that keep them, where that can be.
+//! Rewrites DROP COLUMN and DROP TABLE, where possible, into statements that keep the data for `restore`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::plan::{Analysis, Keeps};
 use crate::sql::{Dialect, quote_name, spliced};
 
 impl Keeps {
-    /// What a statement keeps.
+    /// The columns and tables that a rewritten statement newly keeps.
     pub(crate) fn by(applied: &Applied) -> Vec<Self> {
         let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
             return Vec::new();
@@ -29,7 +29,7 @@ impl Keeps {
         .collect()
     }
 
-    /// In a line.
+    /// The note in the plan that says how long the object is kept, and how to restore it.
     pub(crate) fn reason(&self) -> Reason {
         let Self { name, until, .. } = self;
         let text = format!("`{name}` is kept until {until}. `schema restore {name}` brings it back with its data.");
@@ -40,20 +40,20 @@ impl Keeps {
 /// How the drops of a migration are kept.
 #[derive(Clone, Debug, Default)]
 pub struct Keeping {
-    /// By the number of the statement in the texts: what runs in its place.
+    /// The SQL that replaces a statement, by the statement's number in the input.
     pub instead: Replacements,
-    /// By the same number: why something is not kept.
+    /// Why a statement's drops are not kept, by the statement's number in the input.
     pub why_not: BTreeMap<usize, String>,
 }
 
 impl Keeping {
-    /// The statement runs as it was written.
+    /// Withdraws the rewrite of statement number `written`, so that it runs as written, and records why.
     pub fn give_up(&mut self, written: usize, why: String) {
         self.instead.remove(&written);
         self.why_not.insert(written, why);
     }
 
-    /// Says of analyses that were made with it why they destroy data all the same.
+    /// Attaches to each analysis that still destroys data the reason why its drops are not kept.
     pub(crate) fn explain(&self, analyses: &mut [Analysis]) {
         for analysis in analyses.iter_mut().filter(|analysis| !analysis.data.destroys.is_empty()) {
             analysis.data.not_kept = self.why_not.get(&analysis.part_of.written).cloned();
@@ -120,7 +120,7 @@ struct Keeper<'a> {
 }
 
 impl Keeper<'_> {
-    /// The statement with clauses that keep in the place of those that drop.
+    /// Rewrites an ALTER TABLE so that its DROP COLUMN clauses keep the columns. Adds to `why` for each one that cannot be kept.
     fn columns(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::AlterTable(alter) = &tree.body else { return None };
         let table =
@@ -188,7 +188,7 @@ impl Keeper<'_> {
         purged.same_definition(&dropped).then_some(sql)
     }
 
-    /// A statement for each table that is kept, and one that drops the others.
+    /// Rewrites DROP TABLE into one statement for each table that is kept, and one that drops the others.
     fn tables(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::Drop(drop) = &tree.body else { return None };
         let database = analysis.source.database.as_deref();
@@ -199,7 +199,7 @@ impl Keeper<'_> {
             let lost = analysis.data.destroys.iter().find(|(loss, _)| {
                 loss.database.as_ref() == Some(&name.database) && loss.table.as_ref() == Some(&name.table)
             });
-            // What the nodes say is about the table by its name of today.
+            // The facts from the nodes are keyed by the table's name before the migration.
             let today = lost.and_then(|(_, rows)| rows.tables()?.into_iter().next());
             match lost.and_then(|_| self.table(&name, today.as_ref().unwrap_or(&name))) {
                 Some(Ok(sql)) => keeps.push(sql),
@@ -221,7 +221,7 @@ impl Keeper<'_> {
         Some(keeps)
     }
 
-    /// `None` where there is no such table, or it is kept already.
+    /// The statement that keeps a table, or why it cannot be kept. `None` where the table is already a kept one.
     fn table(&mut self, name: &TableName, today: &TableName) -> Option<Result<String, &'static str>> {
         let Some(table) = self.catalog.table(Some(&name.database), &name.table).table().cloned() else {
             return Some(Err("is not known"));
@@ -245,14 +245,14 @@ impl Keeper<'_> {
         Some(keep_table(&table, &name.database, self.term, self.number))
     }
 
-    /// Whether a table that stays refers to this one at this point of the migration.
+    /// Whether a foreign key of a table that is not dropped refers to `name` at this point of the migration.
     fn is_referred_to(&self, name: &TableName, facts: Option<&TableFacts>) -> bool {
         let today = facts.into_iter().flat_map(|facts| &facts.referred_by);
         let others =
             self.catalog.tables().filter_map(|table| Some(TableName::new(table.database.as_ref()?, &table.name)));
         today.cloned().chain(others).filter(|child| child != name && !self.gone.contains(child)).any(|child| {
             let Some(table) = self.catalog.table(Some(&child.database), &child.table).table() else {
-                // It is one of today's, and nothing in the migration names it.
+                // The migration does not name this child table, so the facts from the nodes still hold for it.
                 return facts.is_some_and(|facts| facts.referred_by.contains(&child));
             };
             table.foreign_keys.iter().any(|key| {

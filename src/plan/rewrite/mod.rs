@@ -11,11 +11,8 @@ use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 
 impl Analyzer<'_> {
-    /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, and what is too
-    /// expensive as a whole is split. `catalog` follows the statements. `situation` is what is known before the rows are asked.
-    ///
-    /// # Errors
-    /// As [`Analyzer::analyze`].
+    /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, and statements that are
+    /// too expensive are split. The statements are applied to `catalog`. `situation` is what is known before the row checks.
     pub(crate) fn rewritten(
         &self,
         catalog: &mut Catalog,

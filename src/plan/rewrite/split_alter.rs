@@ -11,11 +11,8 @@ use crate::plan::method::rejected_writes::WRITES_REJECTED;
 use crate::plan::{Analyses, Analysis, Analyzer, Method, Override, PartOf, Situation, StatementRole, Strategy, build};
 
 impl Analyzer<'_> {
-    /// Splits the statements of `whole` that do not fit into the longest stall of the policy, where each part has a method. Gives
-    /// them with the tables that they leave. `kept` are the replacements so far, and the catalogs those before and after `whole`.
-    ///
-    /// # Errors
-    /// As [`Analyzer::analyze`].
+    /// Splits the statements of `whole` that exceed `max_stall`, where each part then has a method. Returns the new analyses and
+    /// the catalog that they leave. `kept` has the replacements so far; the two catalogs are those before and after `whole`.
     pub(crate) fn split(
         &self,
         whole: &Analyses,
@@ -26,14 +23,14 @@ impl Analyzer<'_> {
         if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
             return Ok(None);
         }
-        // Whether the application minds the guards is found out later, and said of the parts.
+        // Assume that the guards may reject writes. Whether the application is affected is checked later, for each part.
         let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
         let situation = &Situation { accepted: &accepted, ..*situation };
         let mut replacements = kept.clone();
         replacements.extend(cheaper(&whole.statements, situation));
-        // Those that are as they were written, whatever that means.
+        // The statements for which splitting has failed, and which stay as they were written.
         let mut given_up = BTreeSet::new();
-        // Whether that changes anything.
+        // Restores a statement to its form before the split, and returns whether that changed anything.
         let as_it_was = |replacements: &mut Replacements, written: usize| match kept.get(&written) {
             Some(texts) => replacements.insert(written, texts.clone()).as_ref() != Some(texts),
             None => replacements.remove(&written).is_some(),
@@ -43,7 +40,7 @@ impl Analyzer<'_> {
             let parts = self.analyze(&mut after, &replacements)?;
             let plan = build(parts.statements.clone(), situation);
             let mut settled = true;
-            // From the last part on, so that the places of those before it stay.
+            // Go backwards, so that splicing in new parts does not shift the positions of earlier ones.
             for (analysis, planned) in parts.statements.iter().zip(&plan.statements).rev() {
                 let PartOf { written, number, .. } = analysis.part_of;
                 if planned.method != Method::Refuse
@@ -79,10 +76,10 @@ impl Analyzer<'_> {
     }
 }
 
-/// A split, the preparation of its parts, and what is given up then.
+/// The most rounds of analysis. Splitting, preparing the parts and giving up each take their own.
 const ROUNDS: usize = 8;
 
-/// The statements that would not go by TOI as they stand, and are cheaper in parts.
+/// The split versions of the statements that cannot run in TOI as written, and are cheaper in parts.
 fn cheaper(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
     let plan = build(analyses.to_vec(), situation);
     let expensive = analyses

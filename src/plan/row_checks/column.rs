@@ -1,4 +1,4 @@
-//! Values that a column's new definition would refuse, cut or lose: what it held before, and holds no longer.
+//! Row checks for values that a column's new definition would refuse, truncate or lose.
 
 use super::source::Source;
 use super::{DataCheck, nulls, rows_where};
@@ -9,7 +9,7 @@ use crate::ddl::rewrite::safe_conversions::{
 use crate::reason_code;
 use crate::sql::quote_name;
 
-/// The questions of a column that is there before and after; `source` is its table before.
+/// Adds the row checks for a column that is redefined from `old` to `new`. `source` is its table before the change.
 pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mut Vec<DataCheck>) {
     if new.generated.is_some() {
         return;
@@ -28,7 +28,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             format!("CHAR_LENGTH({text}) > {characters}"),
         );
     }
-    // Addresses and UUIDs have bytes of their own, and are no numbers.
+    // UUID and INET values have their own binary form, so the checks of byte length and numeric range do not apply.
     let is_packed = matches!(old.data_type.base, BaseType::Uuid | BaseType::Inet4 | BaseType::Inet6);
     if let Some(bytes) = longest_bytes(&new.data_type).filter(|_| !is_packed)
         && most_bytes(&old.data_type, &new.data_type).is_none_or(|before| before > bytes)
@@ -49,7 +49,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
         ask(reason_code::OUT_OF_RANGE, format!("values of `{name}` {what}"), condition);
     }
     if let Some(charset) = narrower_charset(&old.data_type, &new.data_type) {
-        // What the new character set does not have becomes `?`, so it does not survive the way there and back.
+        // A character that the new character set lacks becomes `?`, so it does not survive a round trip.
         ask(
             reason_code::INVALID_CHARACTERS,
             format!("values of `{name}` that {charset} cannot hold"),
@@ -58,13 +58,13 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             ),
         );
     }
-    // The server reads members wrongly that it converts to wide characters, and then finds no value among them (10.11.19).
+    // When it converts ENUM or SET members to a wide character set, the server misreads them and matches no value (10.11.19).
     let misread = is_wide(&new.data_type) && !is_wide(&old.data_type);
     let members = &new.data_type.members;
     let gone: Vec<&String> =
         old.data_type.members.iter().filter(|member| misread || !members.contains(member)).collect();
     if !gone.is_empty() && !new.data_type.members.is_empty() {
-        // The new collation says which names are the same.
+        // Members are compared in the new collation.
         let unknown = |text: &str| match misread {
             true => String::new(),
             false => format!(" AND {} = 0", member_places(&new.data_type, text)),
@@ -95,18 +95,18 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
         // The session's time zone decides on the range of a TIMESTAMP, and its `sql_mode` on what is a date.
         checks.push(DataCheck { as_written: found.blind.is_none(), ..found });
     }
-    // They get their numbers in the order of the rows, which is each node's own where no key decides on it.
+    // Without a clustered key, each node would assign AUTO_INCREMENT values in its own row order.
     let keyless = source.table.is_some_and(|table| table.clustered_key().is_none());
     if keyless && new.auto_increment && !old.auto_increment {
         let what = format!("rows without a number in `{name}`, which each node would number for itself,");
         checks.push(rows_where(&source, "unnumbered", what, &[name], true, &format!("IFNULL({quoted}, 0) = 0")));
-    // NULLs of a TIMESTAMP become the time of the statement.
+    // A TIMESTAMP needs no check for NULLs: they become the time of the statement.
     } else if old.nullable && !new.nullable && new.data_type.base != BaseType::Timestamp {
         checks.push(nulls(name, &source));
     }
 }
 
-/// The text whose characters the server counts: bytes become characters first, and it cuts some blanks at the end in silence.
+/// The expression whose length the server checks: it converts bytes to characters first, and may silently trim trailing blanks.
 fn counted(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
     let text = match new.charset.as_deref().filter(|charset| is_name(charset)) {
         Some(charset) if is_bytes(&old.base) => format!("CONVERT({quoted} USING {charset})"),
@@ -117,7 +117,8 @@ fn counted(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
     if has_blanks && cuts { format!("RTRIM({text})") } else { text }
 }
 
-/// Which values of `quoted` are surely none of type `new`, in words and as a condition. The server refuses some more.
+/// The values of `quoted` that are certainly invalid for type `new`, as a description and a condition. The server refuses some
+/// more.
 fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
     use BaseType as T;
     let kind = new.base.name().to_uppercase();
@@ -137,7 +138,7 @@ fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, 
         T::Time if text => no_time("TIME"),
         T::Float | T::Double => no_number(old, new, quoted)?,
         T::Uuid | T::Inet4 | T::Inet6 if text => format!("CAST({quoted} AS {kind}) IS NULL"),
-        // The server takes a number for the place of a member.
+        // The server takes a numeric string as the ordinal of a member.
         T::Enum | T::Set if text && !is_wide(old) && !is_wide(new) => {
             let filled = if new.base == T::Set { format!(" AND LENGTH(RTRIM({quoted})) > 0") } else { String::new() };
             let condition =
@@ -157,7 +158,7 @@ fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, 
     Some((format!("that no {kind} holds"), format!("{quoted} IS NOT NULL AND ({condition})")))
 }
 
-/// Which values of an expression a type refuses: what is looked for, in words, and the condition.
+/// The values of the expression `value` that are too long or out of range for a type: reason code, description and condition.
 pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(&'static str, String, String)> {
     if let Some(characters) = longest_text(data_type) {
         let condition = format!("CHAR_LENGTH({value}) > {characters}");
@@ -176,7 +177,8 @@ fn longest_text(data_type: &ColumnType) -> Option<u64> {
     match data_type.base {
         BaseType::Char => Some(data_type.length.unwrap_or(1)),
         BaseType::VarChar => data_type.length,
-        // The longest number, date or address is shorter than what people declare for it; the server decides.
+        // No other type has a limit in characters. Numbers, dates and addresses are usually shorter than declared; the server
+        // decides.
         _ => None,
     }
 }
@@ -192,7 +194,7 @@ fn longest_bytes(data_type: &ColumnType) -> Option<u64> {
     }
 }
 
-/// The most bytes that a value of `old` can have once it is of type `new`; `None` where there is no use in knowing.
+/// The most bytes that a value of `old` can have after conversion to `new`; `None` where no useful limit is known.
 fn most_bytes(old: &ColumnType, new: &ColumnType) -> Option<u64> {
     match old.base {
         BaseType::Char | BaseType::VarChar => old.length?.checked_mul(4),
@@ -205,11 +207,11 @@ fn most_bytes(old: &ColumnType, new: &ColumnType) -> Option<u64> {
 /// Which values of `quoted` a number of type `new` does not hold, in words and as a condition; `None` where all values of
 /// `old` fit. What has more decimals than the new type is rounded before it is compared, as the server does.
 fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
-    // Else the server would round a time as a time, and compare the bounds as times.
+    // Convert a time to a number first, or the server would round it and compare the bounds as times.
     let is_time = matches!(old.base, BaseType::Date | BaseType::DateTime | BaseType::Timestamp | BaseType::Time);
     let quoted = &if is_time { format!("TRUNCATE({quoted} + 0, 0)") } else { quoted.to_owned() };
     if new.base == BaseType::Decimal {
-        // The least BIGINT has no ABS.
+        // ABS overflows on the smallest BIGINT, so make the value a DECIMAL first.
         let quoted = if old.base == BaseType::BigInt { &format!("({quoted} + 0.0)") } else { quoted };
         let (digits, decimals) = digits(new);
         let fits = match old.base {
@@ -231,7 +233,7 @@ fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(Str
             format!("ROUND(ABS({quoted}), {decimals}) >= {bound}{negative}"),
         ));
     }
-    // The server stores the nearest BIGINT for any FLOAT, without a word.
+    // The server silently stores the nearest BIGINT for any FLOAT.
     let (low, high) = integers(new).filter(|_| (&old.base, &new.base) != (&BaseType::Float, &BaseType::BigInt))?;
     let reach = match old.base {
         // Rounding may carry into one more digit.
@@ -251,7 +253,7 @@ fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(Str
 /// (10.11.19).
 fn no_number(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<String> {
     let digits = if new.base.is_integer() { "[0-9]+" } else { "([0-9]+[.]?[0-9]*|[.][0-9]+)([eE][-+]?[0-9]+)?" };
-    // An empty TEXT becomes 0 without a word, unlike an empty VARCHAR.
+    // An empty TEXT silently becomes 0, unlike an empty VARCHAR.
     let filled = if old.base.is_text() { format!(" AND LENGTH({quoted}) > 0") } else { String::new() };
     (is_text(&old.base) && !is_wide(old))
         .then(|| format!("{quoted} NOT REGEXP '^[[:space:]]*[-+]?{digits}[[:space:]]*$'{filled}"))

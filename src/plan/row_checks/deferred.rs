@@ -1,5 +1,5 @@
-//! Which questions to the rows wait until the run gets to their statement: today's rows do not show what earlier statements of the
-//! migration write.
+//! Decides which row checks wait until the run reaches their statement, because today's rows do not show what earlier statements
+//! of the migration write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,8 @@ use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, StatementRole, beyond_reading};
 use crate::sql::tokens;
 
-/// Leaves to the run what the analyses ask of tables that statements before them write, and what today's rows cannot show.
+/// Moves row checks from planning to the run: those on tables that earlier statements write, and those that today's rows cannot
+/// answer.
 pub(crate) fn defer_row_checks(analyses: &mut [Analysis], facts: &BTreeMap<TableName, TableFacts>) {
     let mut written = Written::default();
     for analysis in analyses {
@@ -23,7 +24,7 @@ pub(crate) fn defer_row_checks(analyses: &mut [Analysis], facts: &BTreeMap<Table
             analysis.data.data_checks.retain(|check| {
                 let then = met.questions.iter().filter(|then| then.what == check.what);
                 if is_written {
-                    // What not even the run can ask stays an obstacle.
+                    // A check that the run cannot make either is kept, so that it still blocks the plan.
                     return check.blind.is_some() && then.count() == 0;
                 }
                 let count = late.len();
@@ -43,15 +44,15 @@ pub(crate) fn defer_row_checks(analyses: &mut [Analysis], facts: &BTreeMap<Table
 /// The tables whose rows the statements so far may have changed.
 #[derive(Default)]
 struct Written {
-    /// In lower case.
+    /// The qualified table names, in lower case.
     tables: BTreeSet<String>,
-    /// Those of them that were written by anything but an UPDATE.
+    /// The tables that were written by anything but an UPDATE.
     not_only_updated: BTreeSet<String>,
     /// Every name in the UPDATEs, in lower case.
     updated_names: BTreeSet<String>,
     /// Something has run that may write anywhere: a trigger, a routine, a view.
     any: bool,
-    /// A foreign key leads to a table of which nothing is known, and from there maybe to any table that has a parent.
+    /// A write may have cascaded to an unknown table, and from there to any table that has a foreign key.
     any_child: bool,
     /// Tables that the migration has given a trigger, a foreign key or another name, and its views. Today's facts do not show
     /// where a write to one of them leads.
@@ -78,9 +79,9 @@ impl Written {
     fn follow(&mut self, analysis: &Analysis, facts: &BTreeMap<TableName, TableFacts>) {
         match analysis.role {
             StatementRole::Rows => {
-                // Its names are unknown where it could not be read.
+                // A statement that could not be parsed has no table names, and may write anywhere.
                 self.any |= analysis.effect.names.is_empty() || analysis.effect.kind == Kind::Call || calls(analysis);
-                // A list of rows may be a whole dump, and is no UPDATE.
+                // Do not tokenize an INSERT that lists its rows: it may be a whole dump, and is no UPDATE.
                 let sql = if analysis.backfill.lists { "" } else { &analysis.source.sql };
                 let words = tokens(sql, analysis.dialect);
                 let is_update = words.first().is_some_and(|verb| verb.is_word(sql, "UPDATE"));
@@ -127,7 +128,7 @@ impl Written {
         }
     }
 
-    /// A write, and where foreign keys may carry it.
+    /// Records a write to `table`, and to every table that foreign keys may cascade it to.
     fn write(&mut self, table: &TableName, is_update: bool, facts: &BTreeMap<TableName, TableFacts>) {
         self.any |= facts.get(table).is_some_and(|facts| !facts.triggers.is_empty() || facts.kind.contains("VIEW"));
         let (mut reached, mut seen) = (vec![table], BTreeSet::new());
@@ -159,7 +160,7 @@ mod tests {
     const DUMP: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9)); CREATE TABLE p (id INT PRIMARY KEY); \
         CREATE TABLE watched (id INT PRIMARY KEY); CREATE TABLE other (id INT PRIMARY KEY);";
 
-    /// How many questions the last statement puts to today's rows, and how many the run puts.
+    /// The number of row checks of the last statement: those made while planning, and those made by the run.
     fn asked(statements: &str) -> (usize, usize) {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());

@@ -1,4 +1,4 @@
-//! The questions of a statement to the rows, as the run would put them.
+//! A statement's row checks in the form in which the run would make them, just before the statement.
 
 use std::sync::Arc;
 
@@ -11,18 +11,18 @@ use crate::ddl::rewrite::safe_conversions::is_text;
 use crate::plan::Rows;
 use crate::plan::facts::TableName;
 
-/// What a statement asks the rows that it meets, and what it does to the answers of later statements.
+/// A statement's row checks on the rows that it meets at run time, and its effect on the row checks of later statements.
 #[derive(Clone, Debug, Default)]
 pub struct RowsMet {
-    /// Its questions under the names of that point.
+    /// The row checks, with the names that tables and columns have when the statement runs.
     pub(crate) questions: Vec<LateCheck>,
-    /// The tables that they read: its own, and the parents of its foreign keys.
+    /// The tables that the checks read: the statement's own, and the parents of its foreign keys.
     pub(crate) reads: Vec<TableName>,
-    /// It gives columns other values, in a way that no question to today's rows follows.
+    /// The statement changes stored values in a way that later row checks cannot predict from today's rows.
     pub(crate) converts: bool,
-    /// The columns whose definition it changes, in lower case.
+    /// The columns whose definition the statement changes, in lower case.
     pub(crate) redefined: Vec<String>,
-    /// Its table as it meets it, where the columns that it changes have their names, types and values of today then.
+    /// The table just before the statement, if the columns that it redefines still have today's names, types and values.
     pub(crate) today: Option<Arc<Table>>,
 }
 

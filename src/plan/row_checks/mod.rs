@@ -1,8 +1,8 @@
-//! Questions to the rows that are there: would the statement fail on them, or cut them?
+//! Row checks: queries for existing rows on which a statement would fail, or which it would truncate.
 //!
-//! Each question is one read-only query that returns the rows which stand in the way, a few of them, so that a person
-//! sees sample keys. A query that returns nothing has passed; one that did not end within its time, or could not be put,
-//! has not. Questions are put to the tables as they are before the plan begins ([`source`]).
+//! Each check is one read-only query that returns a few offending rows, so that the user sees sample keys. A query that returns
+//! nothing has passed; one that timed out, or could not be built, has not. The queries run on the tables as they are before the
+//! plan begins ([`source`]).
 
 mod column;
 pub(crate) mod deferred;
@@ -26,15 +26,15 @@ use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
 use crate::reason_code;
 use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
-/// How many rows that stand in the way are shown.
+/// How many offending rows are shown.
 const SAMPLES: usize = 5;
 
-/// A question to the rows whose answer a run has to wait for.
+/// A row check that the run makes, because it cannot be answered while planning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LateCheck {
-    /// What is looked for, to be followed by what was found.
+    /// What the query looks for, as the beginning of a message.
     pub what: String,
-    /// The query. The rows that it returns stand in the way.
+    /// The query, which returns the offending rows.
     pub sql: String,
     /// The query returns keys or values that show which rows it found.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -47,29 +47,29 @@ impl From<DataCheck> for LateCheck {
     }
 }
 
-/// One question to the rows of a table.
+/// A row check: a query for the rows of a table that a statement would fail on or damage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataCheck {
-    /// Kebab case: what would be found, such as `duplicates`.
+    /// The reason code for what the query finds, such as `duplicates`.
     pub code: &'static str,
-    /// What is looked for, to be followed by what was found: "rows with the same (a, b)".
+    /// What the query looks for, as the beginning of a message: "rows with the same (a, b)".
     pub what: String,
-    /// The query for all rows that stand in the way.
+    /// The query for all offending rows.
     pub all: String,
-    /// Why the question itself cannot be put to the rows of today. The query then only asks whether there is any row.
+    /// Why the check cannot be made on today's rows. The query then only asks whether the table has any row.
     pub blind: Option<String>,
-    /// It holds an expression of the statement's own, which means what it means in the statement's own session.
+    /// The query depends on the statement's session settings, so it must run with them.
     pub as_written: bool,
     /// The query returns keys or values that show which rows it found.
     pub shows_keys: bool,
 }
 
 impl DataCheck {
-    /// Whether the server does not fail on the rows that it asks for, but cuts or deletes them. The statement then says that
-    /// it destroys data, and a person has to agree.
+    /// Whether the server would silently truncate or delete the offending rows instead of failing. That counts as data loss,
+    /// which the user must accept.
     pub(crate) fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
         let ignore = matches!(&statement.body, Body::AlterTable(alter) if alter.ignore);
-        // If two rows are duplicates, the server keeps the first. Without a key of their own they stand in another order on each node.
+        // ALTER IGNORE keeps the first of two duplicates. Without a clustered key, each node has its own row order.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
         match self.code {
             reason_code::TOO_LONG
@@ -83,7 +83,7 @@ impl DataCheck {
         }
     }
 
-    /// The query for some of them.
+    /// The query, limited to a few sample rows.
     pub fn some(&self) -> String {
         format!("{} LIMIT {}", self.all, if self.blind.is_some() { 1 } else { SAMPLES })
     }
@@ -92,16 +92,16 @@ impl DataCheck {
 /// A table that a foreign key refers to, as it is at that point of the plan.
 #[derive(Clone, Debug)]
 pub struct Parent {
-    /// Where its rows are today.
+    /// Where the parent's rows are today.
     pub rows: Rows,
-    /// Its definition after the statement; `None` when it is not known.
+    /// The parent's definition after the statement; `None` when it is not known.
     pub table: Option<std::sync::Arc<Table>>,
 }
 
-/// Every question that a statement puts to the rows of its table. `text` is the statement's own, `rows` says where the
-/// rows of its table are today, and `parent` the same of a table that a foreign key refers to.
+/// All row checks for a statement. `text` is its SQL, `rows` says where its table's rows are today, and `parent` says the same of
+/// a table that a foreign key refers to.
 ///
-/// What columns ask follows from the table before and after, as far as both are known.
+/// The checks of columns come from comparing the table before and after, as far as both are known.
 pub fn data_checks(
     statement: &Statement,
     text: &str,
@@ -117,7 +117,7 @@ pub fn data_checks(
         for new in after.columns_apart_from(before) {
             if let Some(old) = before.column_by_id(new.id) {
                 column::checks(old, new, at(Some(before)), &mut checks);
-                // The type JSON brings a check of its own.
+                // The type JSON implies a CHECK with JSON_VALID.
                 if is_json(after, new.id) && !is_json(before, new.id) {
                     let (name, what) = (old.name.as_str(), format!("values of `{}` that are no JSON", old.name));
                     let condition = format!("NOT JSON_VALID({})", quote(name));
@@ -147,19 +147,19 @@ pub fn data_checks(
     checks
 }
 
-/// The question for the rows of `table` that satisfy `condition`, which is about `column`.
+/// A run-time row check for the rows of `table` that satisfy `condition`, which is about `column`.
 pub(super) fn rows_with(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
     let name = super::facts::TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
     let source = Source { rows: &Rows::In(name, None), name: &table.name, table: Some(table), distinct: false };
     rows_where(&source, "irregular", what, &[column], true, condition).into()
 }
 
-/// Whether a column has the check that the type JSON brings.
+/// Whether a column has the JSON_VALID check that the type JSON implies.
 fn is_json(table: &Table, column: ColumnId) -> bool {
     table.checks.iter().any(|check| check.column == Some(column) && check.text.starts_with("json_valid(`"))
 }
 
-/// Rows that satisfy `condition`, by their key and the values of `columns`, which it is about.
+/// A row check for rows that satisfy `condition` on `columns`. It selects their key and, if `shown`, those columns.
 fn rows_where(
     source: &Source<'_>,
     code: &'static str,
@@ -187,7 +187,7 @@ fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
     rows_where(source, reason_code::NULLS, what, &[column], false, &format!("{} IS NULL", quote(column)))
 }
 
-/// What the clauses of one statement ask. They name columns as the statement leaves them.
+/// Builds the row checks for the clauses of one statement. Columns have the names that the statement leaves.
 struct Questions<'a> {
     text: &'a str,
     applied: &'a Applied,
@@ -219,7 +219,7 @@ impl Questions<'_> {
         }
     }
 
-    /// Rows of a table that shall become a partition, and do not belong into it.
+    /// The check of EXCHANGE PARTITION: rows of the other table that do not belong in the partition.
     fn strangers(&self, part: &PartitionOp) -> Option<DataCheck> {
         let PartitionOp::Exchange { partition, table, .. } = part else { return None };
         let own = self.after.table?;
@@ -231,7 +231,7 @@ impl Questions<'_> {
         Some(rows_where(&source, reason_code::VIOLATIONS, what, &columns, false, &condition))
     }
 
-    /// Keys and checks in a column's definition.
+    /// Adds the row checks for a key or CHECK inside a column's definition.
     fn of_column(&self, column: &ColumnDef, checks: &mut Vec<DataCheck>) {
         let name = column.name.value.as_str();
         if column.key.is_some() {
@@ -242,7 +242,7 @@ impl Questions<'_> {
         }
     }
 
-    /// Rows for which the default of a new column, or the expression of a stored one, does not fit its type.
+    /// The check for rows in which a new column's default, or a stored column's expression, does not fit its type.
     fn of_default(&self, column: &ColumnDef) -> Option<DataCheck> {
         let name = column.name.value.as_str();
         let defined = self.after.table?.column(name)?;
@@ -253,7 +253,7 @@ impl Questions<'_> {
         };
         let data_type = &defined.data_type;
         let text = expression.span.of(self.text);
-        // A number of a sequence fits, and is not to be taken for that.
+        // Skip expressions with side effects. A sequence's value fits, and a check must not consume one.
         if beyond_reading(text, Dialect::new(ServerVersion::new(10, 11, 0))).is_some() {
             return None;
         }
@@ -265,7 +265,7 @@ impl Questions<'_> {
             Ok(relation) => relation,
             Err(why) => return column.generated.is_none().then(|| self.after.blind(code, what, why)),
         };
-        // What reads no column is the same for all rows, or as long.
+        // An expression that reads no column has the same value, or length, for every row, so one row is enough.
         let enough = if names.is_empty() { " LIMIT 1" } else { "" };
         let all = format!(
             "SELECT `value` FROM (SELECT {text} AS `value` FROM {relation}{enough}) AS `defaults` WHERE {condition}"
@@ -279,7 +279,7 @@ impl Questions<'_> {
         read.filter(|name| self.after.table.is_none_or(|table| table.column(name).is_some())).collect()
     }
 
-    /// Rows that agree in a new unique key. `ALTER IGNORE` drops them instead of failing, so they are asked for as well.
+    /// The check for duplicates in a new unique key. It is also made for `ALTER IGNORE`, which drops them instead of failing.
     fn duplicates(&self, key: &KeyDef) -> Option<DataCheck> {
         // Uniqueness over a period is a question of ranges, which the server itself must answer.
         if !matches!(key.key_type, KeyType::Primary | KeyType::Unique) || key.without_overlaps.is_some() {
@@ -298,8 +298,8 @@ impl Questions<'_> {
         forbids_duplicates(before, after, key)
     }
 
-    /// Rows that agree in a unique key that is there, once values of its columns are converted: under another collation, or as
-    /// another type, what differs today may be the same.
+    /// The checks for duplicates in existing unique keys whose columns are converted: under another collation or type, values
+    /// that differ today may become equal.
     fn kept_keys(&self, before: &Table, after: &Table) -> Vec<DataCheck> {
         let converted = |part: &KeyPart| {
             let types = before.column_by_id(part.column).zip(after.column_by_id(part.column));
@@ -323,7 +323,7 @@ impl Questions<'_> {
         .collect()
     }
 
-    /// Rows with the same number for InnoDB's full-text keys, which they must not have (seen on 10.11.19).
+    /// The check for duplicates in FTS_DOC_ID, which a new FULLTEXT key of InnoDB does not allow (seen on 10.11.19).
     fn documents(&self, before: &Table, after: &Table) -> Option<DataCheck> {
         const NUMBER: &str = "FTS_DOC_ID";
         let counted = |table: &Table| {
@@ -332,7 +332,7 @@ impl Questions<'_> {
         (after.is_innodb() && counted(after) && !counted(before)).then(|| self.agreeing(&[quote(NUMBER)], &[NUMBER]))?
     }
 
-    /// Rows that agree in all of `parts`, expressions over the columns `names`; `None` where there cannot be any.
+    /// The check for duplicates in `parts`, which are expressions over the columns `names`; `None` where there cannot be any.
     fn agreeing(&self, parts: &[String], names: &[&str]) -> Option<DataCheck> {
         let after = Source { distinct: true, ..self.after };
         let never = |name: &str| match after.value(name) {
@@ -358,8 +358,8 @@ impl Questions<'_> {
         Some(DataCheck { code: reason_code::DUPLICATES, what, all, blind: None, as_written: false, shows_keys: true })
     }
 
-    /// Rows whose parent is not there. Where the parent's columns were left out, they are those of the same names
-    /// (measured).
+    /// The check for rows without a parent under a new foreign key. If the key lists no parent columns, the server takes those of
+    /// the same names (measured).
     fn orphans(&self, own: &[&str], references: &References) -> Option<DataCheck> {
         let theirs: Vec<&str> = match references.columns.as_slice() {
             [] => own.to_vec(),
@@ -424,7 +424,7 @@ pub(crate) fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) ->
         .filter_map(|part| Some((after.column(&part.column.value)?.id, part.prefix)))
         .filter(|(id, _)| unchanged(*id))
         .collect();
-    // What differs in its first letters differs as a whole.
+    // Values with a unique prefix are also unique in a longer prefix, or as a whole.
     let covers = |old: &KeyPart| {
         parts.iter().any(|(id, prefix)| {
             *id == old.column && prefix.is_none_or(|prefix| old.prefix.is_some_and(|old| old <= prefix))
@@ -437,7 +437,7 @@ pub(crate) fn forbids_duplicates(before: &Table, after: &Table, key: &KeyDef) ->
     })
 }
 
-/// What a key holds of a column.
+/// The SQL expression for a key part: the column, or its prefix.
 fn key_part(name: &str, prefix: Option<u64>) -> String {
     match prefix {
         Some(prefix) => format!("LEFT({}, {prefix})", quote(name)),

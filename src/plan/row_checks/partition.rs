@@ -3,13 +3,13 @@
 use crate::ddl::ast::PartitionMethod;
 use crate::ddl::model::Table;
 
-/// The columns that decide on it, and the condition of a row that does not belong into the partition. `None` where the server
-/// computes the place in a way that no expression of ours gives.
+/// The partitioning columns, and the condition for a row that does not belong in `partition`. `None` where the server's choice of
+/// partition cannot be written as an expression.
 pub(super) fn outside<'t>(table: &'t Table, partition: &str) -> Option<(Vec<&'t str>, String)> {
     let partitioning = table.partitioning.as_ref()?;
     let place = partitioning.partitions.iter().position(|one| one.name.eq_ignore_ascii_case(partition))?;
     if matches!(partitioning.method, PartitionMethod::SystemTime(_)) {
-        // The last partition holds the rows as they are, the others what they were.
+        // The last partition holds the current rows, and the others hold history.
         let is_current = place + 1 == partitioning.partitions.len();
         return (!is_current).then(|| (Vec::new(), "TRUE".to_owned()));
     }
@@ -22,13 +22,13 @@ pub(super) fn outside<'t>(table: &'t Table, partition: &str) -> Option<(Vec<&'t 
         PartitionMethod::Hash { linear: false, .. } => {
             format!("ABS(MOD(IFNULL({value}, 0), {})) <> {place}", partitioning.partitions.len())
         }
-        // Rows of several values are compared in another way than MAXVALUE among them would need.
+        // Bounds on several columns are not handled: a row comparison cannot express MAXVALUE among them.
         PartitionMethod::RangeColumns(names) if names.len() > 1 => return None,
         PartitionMethod::Range(_) | PartitionMethod::RangeColumns(_) => {
             let bound = |at: usize| without(values(at)?, "LESS THAN");
             let above = bound(place)?;
             let over = (!above.to_uppercase().contains("MAXVALUE")).then(|| format!("{value} >= {above}"));
-            // NULL belongs into the lowest one.
+            // NULL belongs in the lowest partition.
             let under = match place.checked_sub(1) {
                 Some(below) => Some(format!("IFNULL({value} < {}, TRUE)", bound(below)?)),
                 None => None,
@@ -41,7 +41,7 @@ pub(super) fn outside<'t>(table: &'t Table, partition: &str) -> Option<(Vec<&'t 
                 (0..partitioning.partitions.len()).map(|at| without(values(at)?, "IN")).collect();
             match lists[place] {
                 Some(list) => format!("NOT {}", listed(&value, list)),
-                // DEFAULT takes what no other one does.
+                // The DEFAULT partition takes the values that no other one lists.
                 None => {
                     let others: Vec<String> = lists.iter().flatten().map(|list| listed(&value, list)).collect();
                     if others.is_empty() { "FALSE".to_owned() } else { others.join(" OR ") }
@@ -59,7 +59,7 @@ fn without<'t>(text: &'t str, keyword: &str) -> Option<&'t str> {
     word.eq_ignore_ascii_case(keyword).then(|| rest.trim())
 }
 
-/// Whether a value is in a list, in which NULL stands for itself.
+/// The SQL condition that `value` is in `list`, where a NULL in the list matches NULL.
 fn listed(value: &str, list: &str) -> String {
     let has_null = list.to_uppercase().split(|char: char| !char.is_alphanumeric()).any(|word| word == "NULL");
     let null = if has_null { format!(" OR {value} IS NULL") } else { String::new() };

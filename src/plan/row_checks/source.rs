@@ -1,5 +1,5 @@
-//! The rows of today under the names of another time: a question is about columns as a statement of the plan meets or
-//! leaves them, and is put to the table as it is before the plan begins.
+//! Translates a row check to today's table. The check names columns as a statement of the plan meets or leaves them, but it runs
+//! before the plan begins.
 
 use super::DataCheck;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Table, same_name};
@@ -7,36 +7,35 @@ use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, is_name
 use crate::plan::Rows;
 use crate::sql::quote_name as quote;
 
-/// What a column of another time holds today.
+/// How to get, from today's table, the values that a column will have at some point of the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
-    /// The values of this column of today.
+    /// The values are those of this existing column.
     Column(String),
     /// The values of this expression over today's columns.
     Converted(String),
-    /// The same value in every row: the statements before add the column.
+    /// Every row has this constant, because the plan adds the column.
     Constant(String),
-    /// A number of its own in every row, which the server gives it.
+    /// A distinct AUTO_INCREMENT number in every row.
     Counted,
-    /// No query can determine it; holds the reason.
+    /// No query can determine the values, for this reason.
     Hidden(String),
 }
 
 /// A table at some point of the plan, and where its rows are today.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Source<'a> {
-    /// Where its rows are.
     pub(super) rows: &'a Rows,
-    /// What it is called at that point.
+    /// The table's name at that point of the plan.
     pub(super) name: &'a str,
-    /// Its definition at that point; `None` when it is not known.
+    /// The table's definition at that point of the plan; `None` when it is not known.
     pub(super) table: Option<&'a Table>,
-    /// All that is asked is whether values are distinct, which more conversions leave as it is.
+    /// The check only asks whether values are distinct, so conversions that preserve distinctness can be ignored.
     pub(super) distinct: bool,
 }
 
 impl Source<'_> {
-    /// What the column of that name holds.
+    /// How to get the future values of the column `name` from today's table.
     pub(super) fn value(&self, name: &str) -> Value {
         match (self.rows, self.table) {
             // For an unknown table, query the names as written; the server reports those that it lacks.
@@ -52,7 +51,7 @@ impl Source<'_> {
         }
     }
 
-    /// The names of the key that is shown with rows that stand in the way; empty where there is none to show.
+    /// The primary key columns that identify offending rows in the output; empty where there are none to show.
     pub(super) fn key(&self) -> Vec<&str> {
         let Some(table) = self.table else { return Vec::new() };
         let key = table.primary_key().map_or(&[][..], |key| &key.parts);
@@ -60,21 +59,19 @@ impl Source<'_> {
         names.filter(|name| matches!(self.value(name), Value::Column(_))).collect()
     }
 
-    /// What comes after FROM so that `names` can be asked for: the table, or the same under the names of that point.
-    ///
-    /// # Errors
-    /// Why it cannot be asked for.
+    /// The FROM clause that provides the columns `names`: today's table, or a derived table that renames and converts its
+    /// columns. The error says why there is none.
     pub(super) fn relation(&self, names: &[&str]) -> Result<String, String> {
         let (selection, is_table) = self.selection(names)?;
         Ok(if is_table { selection } else { format!("{selection} AS {}", quote(self.name)) })
     }
 
-    /// As [`Source::relation`], under another name.
+    /// Like [`Source::relation`], with an alias.
     pub(super) fn relation_as(&self, alias: &str, names: &[&str]) -> Result<String, String> {
         Ok(format!("{} AS {alias}", self.selection(names)?.0))
     }
 
-    /// The table or a query on it, and whether it is the table.
+    /// Today's table or a subquery that provides the columns `names`, and whether it is the plain table.
     fn selection(&self, names: &[&str]) -> Result<(String, bool), String> {
         let mut columns: Vec<String> = Vec::new();
         let mut same = true;
@@ -101,7 +98,7 @@ impl Source<'_> {
         Ok((if same { real } else { format!("(SELECT {} FROM {real})", columns.join(", ")) }, same))
     }
 
-    /// A question that cannot be put: whether there is any row at all is all that can be asked.
+    /// The fallback for a row check that cannot be built: it only asks whether the table has any row.
     pub(super) fn blind(&self, code: &'static str, what: String, why: String) -> DataCheck {
         let all = match self.rows {
             Rows::In(table, _) => format!("SELECT 1 FROM {}", table.quoted()),
@@ -111,7 +108,7 @@ impl Source<'_> {
     }
 }
 
-/// What a `column` of `table` holds in the rows of a table that is defined as `now`.
+/// How to get the values of `column` of the future `table` from today's table, which is defined as `now`.
 fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) -> Value {
     let Some(now) = now else { return Value::Column(column.name.clone()) };
     let name = &column.name;
@@ -136,7 +133,7 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
         ColumnDefault::Null => Value::Constant("NULL".to_owned()),
         ColumnDefault::Literal(text) => Value::Constant(text.clone()),
         ColumnDefault::None if column.nullable => Value::Constant("NULL".to_owned()),
-        // A NOT NULL column without default begins with zero, or with nothing.
+        // A new NOT NULL column without a default is filled with 0 or the empty string.
         ColumnDefault::None => match &column.data_type.base {
             base if base.is_numeric() => Value::Constant("0".to_owned()),
             base if is_text(base) => Value::Constant("''".to_owned()),
@@ -152,7 +149,7 @@ fn converted(old: &ColumnType, new: &ColumnType, column: &str) -> Option<String>
         let listed = is_text(&old.base) || conversion(old, new, column).is_some() && !depends_on_zone(old, new);
         return listed.then(|| converted_to(column, charset, collation));
     }
-    // The list has members by their places, and a TIMESTAMP as seconds.
+    // `conversion` gives ENUM members as ordinals and a TIMESTAMP as seconds, so only numbers, dates and times can use it.
     let as_itself = new.base.is_numeric() || matches!(new.base, BaseType::Date | BaseType::DateTime | BaseType::Time);
     conversion(old, new, column).filter(|_| as_itself && !depends_on_zone(old, new)).map(|found| found.value)
 }
@@ -182,8 +179,8 @@ fn computed(column: &Column, table: &Table, now: &Table) -> Option<String> {
     Some(format!("CAST(({text}) AS {cast})"))
 }
 
-/// Whether values of `old` are equal, and compare alike, exactly where they did, once they are of type `new`. Values that
-/// do not fit are asked for by the questions of the column itself.
+/// Whether converting from `old` to `new` keeps all values and how they compare. Values that do not fit the new type are found by
+/// the column's own row checks.
 pub(super) fn keeps_values(old: &ColumnType, new: &ColumnType) -> bool {
     use BaseType as T;
     let exact = |base: &T| base.is_integer() || *base == T::Decimal;
@@ -232,7 +229,7 @@ fn text_in(data_type: &ColumnType) -> Option<(&str, &str)> {
 
 /// `expression` in another character set.
 fn converted_to(expression: &str, charset: &str, collation: &str) -> String {
-    // A charset without letters has one collation, whose name is a word of the grammar.
+    // The collation of `binary` needs no COLLATE: it is the only one, and its name is a keyword.
     let order = if charset == "binary" { String::new() } else { format!(" COLLATE {collation}") };
     format!("CONVERT({expression} USING {charset}){order}")
 }

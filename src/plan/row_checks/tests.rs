@@ -7,20 +7,20 @@ const DUMP: &str = "CREATE TABLE t (id INT NOT NULL, a INT, b VARCHAR(20), d DEC
     UNIQUE KEY ub (b(5))) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci; \
     CREATE TABLE u (id INT PRIMARY KEY, a INT); CREATE TABLE p (id INT PRIMARY KEY);";
 
-/// What the last of these statements asks.
+/// The row checks of the last statement.
 fn questions(statements: &str) -> Vec<DataCheck> {
     let profile = ServerProfile::of("10.11.19".parse().unwrap());
     let mut catalog = Catalog::from_dump(DUMP, profile.settings.clone());
     analyzed(statements, "app", &mut catalog, &profile).pop().unwrap().data.data_checks
 }
 
-/// What the last of these statements asks, by code, with `?` where the question cannot be put.
+/// The codes of the last statement's row checks, with `?` where a check cannot be built.
 fn asks(statements: &str) -> Vec<String> {
     let marked = |check: DataCheck| format!("{}{}", check.code, if check.blind.is_some() { "?" } else { "" });
     questions(statements).into_iter().map(marked).collect()
 }
 
-/// The only question of the last of these statements.
+/// The query of the last statement's only row check.
 fn question(statements: &str) -> String {
     let mut all = questions(statements);
     assert_eq!(all.len(), 1, "{statements}: {all:?}");
@@ -83,7 +83,7 @@ fn a_new_generated_column_is_asked_for_by_its_expression() {
          WHERE `g` IS NOT NULL GROUP BY `g` HAVING COUNT(*) > 1 LIMIT 5"
     );
     assert_eq!(asks("ALTER TABLE t ADD g TINYINT AS (a * 2) STORED, ADD UNIQUE u (g)"), ["out-of-range", "duplicates"]);
-    // It reads what is not there yet, or what changes, or its type has no cast.
+    // The generated column reads a new or changing column, or its type has no cast.
     for columns in ["ADD c INT, ADD g INT AS (c)", "MODIFY b INT, ADD g INT AS (b)", "ADD g DOUBLE AS (a)"] {
         assert!(
             asks(&format!("ALTER TABLE t {columns}, ADD UNIQUE u (g)")).contains(&"duplicates?".to_owned()),
