@@ -1,5 +1,5 @@
-//! The two database accounts that a site gives this program: one that only looks, and one that changes. `schema init`
-//! prints and runs what stands here, and `docs/privileges.md` is held against it.
+//! The tool's two database accounts: a read-only one, and one that makes changes. `schema init` prints and runs these statements,
+//! and a test compares `docs/privileges.md` with them.
 
 use sha1::{Digest, Sha1};
 
@@ -9,9 +9,9 @@ use crate::sql::{ServerVersion, quote_text};
 /// What an account is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccountKind {
-    /// `plan`, `status`, `verify`, `history`, `uses`: the server refuses it everything that changes something.
+    /// The read-only account, for `plan`, `status`, `verify`, `history` and `uses`. The server refuses it every change.
     Look,
-    /// `apply` and all others.
+    /// The account for `apply` and all other commands.
     Change,
 }
 
@@ -24,7 +24,7 @@ pub struct Servers {
     pub trusts_creators: bool,
 }
 
-/// Whoever holds EVENT may drop events, so it is not among them; `mysql.event` shows events.
+/// The privileges of the read-only account. EVENT is left out because it allows dropping events; `mysql.event` shows them.
 const LOOK: &[&str] = &["PROCESS", "SELECT", "SHOW VIEW"];
 
 const CHANGE: &[&str] = &[
@@ -51,7 +51,7 @@ const CHANGE: &[&str] = &[
     "UPDATE",
 ];
 
-/// What SUPER no longer holds from 11.0 on; the names exist since 10.5.2.
+/// The privileges that SUPER no longer includes from 11.0 on. Their names exist since 10.5.2.
 const ONCE_SUPER: &[&str] =
     &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "READ_ONLY ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
@@ -67,7 +67,7 @@ impl AccountKind {
     /// The privileges on `*.*`.
     pub fn privileges(self, servers: Servers) -> Vec<&'static str> {
         match self {
-            // To see triggers takes TRIGGER. Without SUPER the server lets nobody make or drop one, unless it trusts creators.
+            // Seeing triggers needs TRIGGER. That is harmless without SUPER, unless `log_bin_trust_function_creators` is ON.
             Self::Look if servers.trusts_creators => LOOK.to_vec(),
             Self::Look => [LOOK, &["TRIGGER"]].concat(),
             Self::Change if servers.oldest < ServerVersion::new(10, 5, 2) => CHANGE.to_vec(),
@@ -75,7 +75,7 @@ impl AccountKind {
         }
     }
 
-    /// The GRANT for an account, which stands as SQL has it: `'user'@'host'`.
+    /// The GRANT statement for `account`, which is already quoted: `'user'@'host'`.
     pub fn grant(self, account: &str, servers: Servers) -> String {
         format!("GRANT {} ON *.* TO {account}", self.privileges(servers).join(", "))
     }
@@ -89,8 +89,8 @@ pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
         && facts.grants.iter().all(|grant| grant.privileges.iter().all(looks))
 }
 
-/// Gives what is known of the nodes the privileges of the account that makes the changes, as `docs/privileges.md` has them: a plan is
-/// made for that one.
+/// Replaces the observed privileges with those of the changing account (`docs/privileges.md`), because that account will run the
+/// plan.
 pub(crate) fn as_changer(nodes: &mut [NodeObservation]) {
     for facts in nodes.iter_mut().filter_map(|node| node.facts.as_mut().ok()) {
         let servers = Servers { oldest: facts.version, trusts_creators: false };
@@ -98,17 +98,16 @@ pub(crate) fn as_changer(nodes: &mut [NodeObservation]) {
     }
 }
 
-/// `'user'@'host'`.
+/// Quotes an account name as `'user'@'host'`.
 pub fn account(user: &str, host: &str) -> String {
     format!("{}@{}", quote_text(user), quote_text(host))
 }
 
-/// The statement that makes an account.
 pub(crate) fn create_user(account: &str, password: &str) -> String {
     format!("CREATE USER {account} IDENTIFIED BY {}", quote_text(password))
 }
 
-/// The same with the hash of `mysql_native_password`. Servers write a statement as it is into their binary log and their error log.
+/// CREATE USER with a `mysql_native_password` hash, because servers copy the statement's text into their binary and error logs.
 pub(crate) fn create_user_by_hash(account: &str, password: &str) -> String {
     let hash: String = Sha1::digest(Sha1::digest(password)).iter().map(|byte| format!("{byte:02X}")).collect();
     format!("CREATE USER {account} IDENTIFIED BY PASSWORD '*{hash}'")

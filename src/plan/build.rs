@@ -1,4 +1,4 @@
-//! Analyses, facts and a policy become a plan.
+//! Builds the plan from the analyses, the observed facts and the policy.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::{
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
 
-/// Decides on every analysis.
+/// Chooses a method for every statement, and groups the statements into passes.
 pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
@@ -50,7 +50,7 @@ pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
 }
 
 fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
-    // What does not fit the table or its rows must be repaired, whatever way is taken.
+    // A statement that conflicts with its table or its rows must be fixed first: no other method is worth suggesting.
     let refusing = analysis.refusing();
     let fits = refusing.is_empty() && !situation.obstacles.contains_key(&analysis.index);
     let size = size(&analysis, situation);
@@ -80,7 +80,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     }
     reasons.splice(0..0, analysis.data.keeps.iter().map(Keeps::reason));
     let roll_is_the_matter = decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE);
-    // Why it is refused matters more than what the server would have done.
+    // For a refused statement, the reasons for the refusal come first.
     let first = if decision.method == Method::Refuse { 0 } else { reasons.len() };
     reasons.splice(first..first, decision.reasons);
     if decision.method != Method::Refuse {
@@ -96,7 +96,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     let guards = guarded.and_then(|table| TableGuards::of(table, &analysis.methods.rolling.guards, situation.home));
     let mut late_checks = analysis.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
-        // Clients may have written such a row since, until the triggers were there.
+        // Check again for incompatible rows at run time: clients can write one until the guard triggers exist.
         let what = "values that fit only one of the two schemas".to_owned();
         late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
     }
@@ -104,7 +104,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
         alternatives.splice(0..0, analysis.methods.alternatives);
     } else if decision.method == Method::ShadowColumn {
-        // It would be done in a moment.
+        // Still suggest appending the ENUM or SET members instead: that is much faster than a shadow column.
         alternatives.extend(analysis.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
@@ -164,13 +164,14 @@ fn taken_apart(part: PartOf) -> Reason {
     Reason::new("taken-apart", text)
 }
 
-/// Accepting this code lets a statement pass whose questions to the rows did not end in time.
+/// The `--accept` code for running a statement whose row checks timed out.
 pub(crate) const ROWS_UNCHECKED: &str = "rows-unchecked";
 
 /// Accepting this code lets one transaction change any number of rows.
 pub(crate) const LARGE_WRITE_SET: &str = "large-write-set";
 
-/// Refused for what the rows, triggers or clients have against it. Some of that can be accepted.
+/// Refuses a statement because of what rows, triggers or clients would suffer. Offers `--accept` only if it covers every
+/// obstacle.
 fn in_the_way(obstacles: &[Reason]) -> Decision {
     const ACCEPTABLE: &[&str] = &[ROWS_UNCHECKED, TRIGGER_FAILS];
     let codes: BTreeSet<&str> = obstacles.iter().map(|reason| reason.code.as_str()).collect();
@@ -179,7 +180,7 @@ fn in_the_way(obstacles: &[Reason]) -> Decision {
     Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
 }
 
-/// The reason that warns of AUTO_INCREMENT on Galera.
+/// The reason code of the warning that AUTO_INCREMENT does not step by one on Galera.
 pub(crate) const ID_STEPS: &str = "auto-increment-steps";
 
 fn id_steps() -> Reason {
@@ -188,9 +189,9 @@ fn id_steps() -> Reason {
     Reason::new(ID_STEPS, text)
 }
 
-/// How many rows fit the policy as one write set. [`ONE_TRANSACTION`] of them hold the other nodes up for less than a second.
+/// The most rows that one write set may change under `max_stall`. [`ONE_TRANSACTION`] rows stall other nodes for under a second.
 pub(crate) fn whole_up_to(policy: &Policy) -> u64 {
-    /// Parts are hardly smaller than this.
+    /// The lower bound, because chunks are hardly smaller than this.
     const FEWEST: u64 = 1_000;
     let millis = u64::try_from(policy.max_stall.as_millis()).unwrap_or(u64::MAX).min(1_000);
     (ONE_TRANSACTION * millis / 1_000).max(FEWEST)
@@ -201,7 +202,7 @@ fn is_large(analysis: &Analysis, size: Size) -> bool {
     !analysis.backfill.few && !analysis.data.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
 }
 
-/// A statement that changes rows runs in its place, unless it would be one huge transaction.
+/// Decides on a row change: one transaction, chunks, or a refusal if it would be one huge write set.
 fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
     if analysis.data.weighs.is_none() && !analysis.backfill.few && situation.rolling != Rolling::Offline {
@@ -210,7 +211,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         return decision(Method::Refuse, "rows-unread", text);
     }
     let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
-    // When a small table is joined with a large one, a few of its rows may match all rows of the other.
+    // Chunking by a small table does not bound a join with a large one: a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
     let others = analysis.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
@@ -243,7 +244,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     }
 }
 
-/// The text without a limit of time. What was added to it stands further back, so that the place is the same.
+/// Inserts `max_statement_time = 0` at byte `at` of a SET STATEMENT. The offset still holds: the plan adds text only after it.
 fn without_limit(text: &str, at: u32) -> String {
     let (head, tail) = text.split_at_checked(at as usize).unwrap_or((text, ""));
     format!("{head}, max_statement_time = 0{tail}")
@@ -255,9 +256,9 @@ struct Size {
     rows: Option<u64>,
     bytes: Option<u64>,
     amount: Option<Amount>,
-    /// How many tables they are.
+    /// The number of tables.
     tables: usize,
-    /// The statistics of one of them are old, and its file stands in for them.
+    /// A table's statistics are stale, so its size is derived from its file.
     guessed: bool,
 }
 
@@ -280,25 +281,25 @@ fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
     }
 }
 
-/// Seconds that one node works on it; `None` when that depends on a size that is not known.
+/// The seconds that one node needs for the job; `None` when that depends on an unknown size.
 fn node_seconds(job: &Job, size: Size, situation: &Situation<'_>) -> Option<f64> {
-    // Without a cluster no size is known, and nothing would be left to plan: what is removed counts as small there.
+    // Removing files of unknown size has an unknown cost. Offline, no size is known, so they count as small instead.
     if job.gone > 0.0 && size.amount.is_none() && situation.rolling != Rolling::Offline {
         return None;
     }
     job_on(job, size).seconds(size.amount, situation.memory, &situation.rates)
 }
 
-/// The job on so many tables: only the removal of each costs time of its own.
+/// The job with its number of tables filled in. That number costs time only where the tables are removed.
 fn job_on(job: &Job, size: Size) -> Job {
     let removed = if job.gone > 0.0 { u32::try_from(size.tables).unwrap_or(u32::MAX) } else { 0 };
     Job { tables: removed, ..*job }
 }
 
-/// By how much the parts must be cheaper together before they are worth anybody's attention.
+/// A split is proposed only if its parts together cost less than this fraction of the whole statement.
 const CLEARLY: f64 = 0.8;
 
-/// The statement in parts, priced; `None` where that gains nothing on a table of this size.
+/// The statement split into cheaper ones, with their estimates; `None` where that gains nothing on a table of this size.
 fn split(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Option<Split> {
     if analysis.methods.split.is_empty() || !analysis.fits() {
         return None;
@@ -363,7 +364,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         StatementRole::Change => {}
     }
     if !analysis.fits() {
-        // The judgement says so already.
+        // No reason is added: the analysis already says why the server would reject the statement.
         return refuse(Vec::new());
     }
     if let Some(obstacles) = situation.obstacles.get(&analysis.index) {
@@ -386,7 +387,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     decide(&Question {
-        // On an empty table every statement is as short as it gets.
+        // On an empty table any statement is as brief as a metadata change.
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
         stays_here: stays_here.as_ref(),
         zone_use: analysis.methods.zone_use.as_ref(),

@@ -22,7 +22,7 @@ pub type Seen<T> = Result<T, Unseen>;
 pub struct NodeObservation {
     /// The node's name in the configuration.
     pub node: String,
-    /// Where it was asked.
+    /// The address at which the node was queried.
     pub address: String,
     /// The facts, or why there are none.
     pub facts: Seen<NodeFacts>,
@@ -33,12 +33,12 @@ pub(crate) fn seen_nodes(nodes: &[NodeObservation]) -> impl Iterator<Item = (&st
     nodes.iter().filter_map(|node| Some((node.node.as_str(), node.facts.as_ref().ok()?)))
 }
 
-/// What one node said; `None` when it said nothing.
+/// The facts of the node `name`; `None` if it did not answer.
 pub(crate) fn seen_node<'a>(nodes: &'a [NodeObservation], name: &str) -> Option<&'a NodeFacts> {
     seen_nodes(nodes).find(|(node, _)| *node == name).map(|(_, facts)| facts)
 }
 
-/// The names of the nodes that answered, by a value of theirs.
+/// Groups the names of the nodes that answered by a value from their facts.
 pub(crate) fn nodes_by(nodes: &[NodeObservation], value: impl Fn(&NodeFacts) -> String) -> BTreeMap<String, Vec<&str>> {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (name, facts) in seen_nodes(nodes) {
@@ -47,13 +47,13 @@ pub(crate) fn nodes_by(nodes: &[NodeObservation], value: impl Fn(&NodeFacts) -> 
     groups
 }
 
-/// Such groups in words: `10.11.18 on n1; 10.11.19 on n2, n3`.
+/// Formats the groups of [`nodes_by`]: `10.11.18 on n1; 10.11.19 on n2, n3`.
 pub(crate) fn on_nodes<'a>(groups: impl IntoIterator<Item = (impl Display, &'a Vec<&'a str>)>) -> String {
     let each = groups.into_iter().map(|(value, nodes)| format!("{value} on {}", nodes.join(", ")));
     each.collect::<Vec<_>>().join("; ")
 }
 
-/// The nodes that said nothing, and why; those with the same reason stand together.
+/// The nodes that did not answer, grouped by the error.
 pub(crate) fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> {
     let mut groups: Vec<(String, &Unseen)> = Vec::new();
     for node in nodes {
@@ -84,7 +84,7 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// From the number that the provider uses.
+    /// Converts the number in `wsrep_local_state`.
     pub(crate) fn from_number(number: u64) -> Self {
         match number {
             1 => Self::Joining,
@@ -96,10 +96,8 @@ impl NodeState {
     }
 }
 
-/// Everything about one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeFacts {
-    /// The server's version.
     #[serde(with = "version_text")]
     pub version: ServerVersion,
     /// What `VERSION()` says.
@@ -110,14 +108,13 @@ pub struct NodeFacts {
     pub provider_vendor: String,
     /// `wsrep_protocol_version`: with it the nodes agree on the form of write sets and of state transfers.
     pub protocol_version: i64,
-    /// `wsrep_protocol_gcs`: that of the group communication. `None` on a provider that does not show it.
+    /// `wsrep_protocol_gcs`: the version of the group communication protocol. `None` on a provider that does not show it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_protocol: Option<u16>,
     /// `wsrep_node_name`, the node's own name for itself.
     pub node_name: String,
     /// `wsrep_gcomm_uuid`: two addresses with the same one lead to the same node.
     pub member_uuid: String,
-    /// `server_id`.
     pub server_id: u64,
     /// `wsrep_cluster_state_uuid`: two nodes with the same one are of the same cluster.
     pub cluster_uuid: String,
@@ -137,7 +134,7 @@ pub struct NodeFacts {
     pub members: Vec<String>,
     /// `wsrep_local_state`.
     pub state: NodeState,
-    /// `wsrep_local_state_comment`: the same for people.
+    /// `wsrep_local_state_comment`: the state as text.
     pub state_comment: String,
     /// `wsrep_connected`.
     pub connected: bool,
@@ -160,10 +157,10 @@ pub struct NodeFacts {
     /// Write sets that the receive queue holds before this node pauses the cluster: `gcs.fc_limit`, scaled by the
     /// number of members unless `gcs.fc_single_primary`.
     pub recv_queue_limit: Option<u64>,
-    /// What has happened on the node so far.
+    /// The node's cumulative status counters.
     #[serde(default)]
     pub counters: Counters,
-    /// What happened between two looks.
+    /// The rates of those counters between two samples.
     pub rates: Rates,
     /// Globals that change an algorithm, a result or the safety of a change, by lower-case name. A name that is
     /// missing is unknown to this server.
@@ -172,46 +169,43 @@ pub struct NodeFacts {
     pub provider_options: BTreeMap<String, String>,
     /// Replicas that read this node's binary log.
     pub replicas: Seen<Vec<Replica>>,
-    /// It applies the binary log of another server: a replica of a server outside of the cluster.
+    /// The node is an asynchronous replica of a server outside the cluster.
     #[serde(default)]
     pub follows: bool,
-    /// Running backups and holders of locks, for whom TOI waits without limit: those that show.
+    /// The visible backups and lock holders, for which TOI would wait without limit.
     pub blockers: Seen<Vec<Blocker>>,
     /// Whether [`NodeFacts::blockers`] names every holder of a lock; else why the server does not show them (the
     /// `metadata_lock_info` plugin is not loaded).
     pub lock_holders: Seen<()>,
-    /// Tables that were in use at every one of several looks, on a node with active clients, `db.table`: where holders of
-    /// locks do not show, LOCK TABLES on these cannot be distinguished from use. A table that was not in use at one of them was not
-    /// locked by LOCK TABLES then.
+    /// Tables (`db.table`) that were in use in every one of several samples, on a node with active clients. Where lock holders
+    /// are not visible, these may be under LOCK TABLES. A table that was free in any sample was not locked then.
     pub in_use: Vec<String>,
     /// Active transactions and statements of clients, oldest first.
     pub activity: Seen<Vec<Activity>>,
     /// Sessions of clients, without replication, system threads and our own.
     pub client_sessions: Seen<u64>,
-    /// Those of them that sleep outside a transaction, the longest first. None where they could not be seen.
+    /// The client sessions that are idle outside a transaction, longest first. Empty where they could not be seen.
     #[serde(default)]
     pub idle: Vec<Idle>,
     /// Free space under the data directory, in bytes.
     pub disk_free: Seen<u64>,
-    /// The account that asked, as GRANT has it: `'user'@'host'`.
+    /// The tool's own account, as `'user'@'host'`.
     pub account: String,
-    /// That account's privileges on `*.*`, in upper case, with those of its active roles; `ALL PRIVILEGES` stands for
-    /// every one of them.
+    /// The account's privileges on `*.*`, in upper case, with those of its active roles. `ALL PRIVILEGES` stands for all of them.
     pub privileges: Seen<BTreeSet<String>>,
-    /// What it may do on single databases and tables.
+    /// The account's grants on single databases and tables.
     pub grants: Vec<Grant>,
-    /// How far it is from this machine.
+    /// The network round-trip time from this machine to the node.
     #[serde(skip)]
     pub round_trip: std::time::Duration,
 }
 
 impl NodeFacts {
-    /// One of [`NodeFacts::globals`].
     pub fn global(&self, name: &str) -> Option<&str> {
         self.globals.get(name).map(String::as_str)
     }
 
-    /// Whether a global is ON. One that the server does not have is not.
+    /// Whether a global variable is ON; false if the server does not have it.
     pub(crate) fn is_on(&self, name: &str) -> bool {
         self.global(name).is_some_and(|value| !["OFF", "0", "NO"].contains(&value))
     }
@@ -226,12 +220,12 @@ impl NodeFacts {
         Some(grants::holds(self.privileges.as_ref().ok()?, privilege))
     }
 
-    /// Whether the account has this privilege there, by whatever grant; `false` when its grants could not be read.
+    /// Whether any grant gives the account this privilege on the level `on`; false when its grants could not be read.
     pub(crate) fn may_on(&self, privilege: &str, on: &Level) -> bool {
         self.may(privilege) == Some(true) || self.grants.iter().any(|grant| grant.allows(privilege, on))
     }
 
-    /// Whether rows change here that pass no trigger: those that it takes from another server's binary log.
+    /// Whether the node changes rows without firing triggers, because it applies another server's binary log.
     pub(crate) fn passes_triggers_by(&self) -> bool {
         self.follows && self.global("slave_run_triggers_for_rbr").is_none_or(|runs| runs == "NO")
     }
@@ -243,7 +237,7 @@ impl NodeFacts {
 
     /// How many of the members hold data.
     pub(crate) fn data_nodes(&self) -> u64 {
-        // A node that is no member says that there are none, and has an empty list of addresses.
+        // A node outside the cluster reports size 0 and an empty address list, so the subtraction must saturate.
         self.cluster_size.saturating_sub(self.arbitrators())
     }
 
@@ -262,17 +256,17 @@ pub struct Counters {
     pub flow_control_sent: u64,
     /// Write sets that came from clients of this node.
     pub replicated: u64,
-    /// Bytes of them.
+    /// The bytes of the write sets from this node's clients.
     pub replicated_bytes: u64,
     /// Write sets that came from other nodes.
     pub received: u64,
-    /// Bytes of them.
+    /// The bytes of the write sets from other nodes.
     pub received_bytes: u64,
 }
 
 impl Counters {
-    /// What happened since an earlier look, `seconds` ago. A counter that ran backwards (FLUSH STATUS, a restart) counts
-    /// from zero.
+    /// The rates since the sample `earlier`, taken `seconds` ago. A counter that was reset (FLUSH STATUS, a restart) counts from
+    /// zero.
     #[allow(clippy::cast_precision_loss, reason = "rates are for judging, not for accounting")]
     pub fn since(&self, earlier: &Self, seconds: f64) -> Rates {
         let seconds = seconds.max(0.001);
@@ -290,10 +284,10 @@ impl Counters {
     }
 }
 
-/// What happened on a node between two looks. Per second, over `seconds`; 0 seconds when there was one look.
+/// A node's rates per second between two samples. `seconds` is 0 when there was only one sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Rates {
-    /// The time between the two looks.
+    /// The time between the two samples.
     pub seconds: f64,
     /// The share of that time, 0 to 1, for which the cluster was paused by flow control.
     pub flow_control_paused: f64,
@@ -301,40 +295,36 @@ pub struct Rates {
     pub flow_control_sent: f64,
     /// Write sets that came from clients of this node: a node that writes.
     pub replicated: f64,
-    /// Bytes of them.
+    /// The bytes of the write sets from this node's clients.
     pub replicated_bytes: f64,
     /// Write sets that came from other nodes.
     pub received: f64,
-    /// Bytes of them.
+    /// The bytes of the write sets from other nodes.
     pub received_bytes: f64,
 }
 
 /// A client's connection that sleeps outside a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Idle {
-    /// The user.
     pub user: String,
-    /// Where it comes from, without the port.
+    /// The client's host, without the port.
     pub host: String,
-    /// For how long it has slept.
     pub seconds: u64,
 }
 
 /// A server that reads this node's binary log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its thread on this node.
+    /// The id of the replica's thread on this node.
     pub thread_id: u64,
-    /// The user that it logged in as.
     pub user: String,
-    /// Where it comes from.
     pub host: String,
 }
 
-/// Somebody for whom a TOI statement would wait without limit.
+/// A lock holder or a backup, for which a TOI statement would wait without limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocker {
-    /// The thread that holds it, where that is known.
+    /// The thread that holds the lock, if known.
     pub thread_id: Option<u64>,
     /// The thread's user and host.
     pub who: String,
@@ -347,13 +337,10 @@ pub struct Blocker {
 /// A client's transaction or statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Activity {
-    /// The thread.
     pub thread_id: u64,
-    /// The user.
     pub user: String,
-    /// The host and port.
+    /// The client's host and port.
     pub host: String,
-    /// The default database.
     pub database: Option<String>,
     /// `Query`, `Sleep`, ...
     pub command: String,
@@ -363,10 +350,9 @@ pub struct Activity {
     pub transaction_seconds: Option<u64>,
     /// The statement, cut after 200 characters.
     pub statement: Option<String>,
-    /// What it waits for, in the server's words, where that is somebody's lock.
+    /// The thread's state, if it is waiting for a lock.
     pub waits_for: Option<String>,
-    /// The tables on which it holds a metadata lock, `db.table`; `None` where the server does not show (the
-    /// `metadata_lock_info` plugin is not loaded).
+    /// The tables (`db.table`) on which the session holds a metadata lock; `None` without the `metadata_lock_info` plugin.
     pub tables: Option<Vec<String>>,
 }
 
@@ -388,7 +374,6 @@ pub struct TableFacts {
     /// The size of the tablespace files; `None` outside InnoDB, in the system tablespace, or without the PROCESS
     /// privilege.
     pub file_bytes: Option<u64>,
-    /// The table's default collation.
     pub collation: Option<String>,
     /// `CREATE_OPTIONS`, in the server's words.
     pub create_options: String,
@@ -401,9 +386,7 @@ pub struct TableFacts {
     pub refers_to: Vec<TableName>,
     /// The tables whose foreign keys refer to this table.
     pub referred_by: Vec<TableName>,
-    /// The names of its triggers.
     pub triggers: Vec<String>,
-    /// Whether it has a primary key.
     pub primary_key: bool,
     /// Whether rows in a physical format that an instant ADD, DROP or reorder left behind may exist; `None` when that
     /// cannot be seen.
@@ -411,7 +394,7 @@ pub struct TableFacts {
     /// Whether InnoDB's dictionary holds a column FTS_DOC_ID, which a FULLTEXT key brings and leaves behind when it is
     /// dropped; `None` when the dictionary could not be read.
     pub doc_id: Option<bool>,
-    /// The keys that the server has made for foreign keys, as far as a migration may replace them.
+    /// The keys that the server created implicitly for foreign keys, limited to those that the migration may replace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub implicit_keys: Vec<String>,
 }
@@ -424,12 +407,12 @@ impl TableFacts {
     }
 }
 
-/// What a plan that copies tables needs to know besides.
+/// The additional facts that the preflight needs for a plan with pt-osc.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyFacts {
     /// The version of the copying tool on this machine.
     pub tool: Seen<String>,
-    /// The tables as they are.
+    /// The present facts of the tables.
     pub tables: BTreeMap<TableName, TableFacts>,
     /// Tables that look as if an earlier copy had left them behind, by the table that they would be copies of.
     pub leftovers: BTreeMap<TableName, Vec<String>>,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// How many rows one transaction may change, about: the other nodes apply it as one piece, and clients wait for that.
+/// Roughly the most rows that one transaction may change. The other nodes apply it as one write set, while clients wait.
 pub(crate) const ONE_TRANSACTION: u64 = 50_000;
 
 /// What to do with sessions that are still on a node when the drain's time is over.
@@ -16,7 +16,7 @@ pub enum AfterDrainTimeout {
     Stop,
     /// Close the sessions that idle outside a transaction.
     CloseIdle,
-    /// Close them all.
+    /// Close all remaining sessions.
     CloseAll,
 }
 
@@ -24,12 +24,11 @@ pub enum AfterDrainTimeout {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VerifyRows {
-    /// Where its statements could have left them different.
+    /// Only where the statements could have left the nodes with different rows.
     #[default]
     Auto,
     /// After every change of a table or its rows.
     Always,
-    /// In no run.
     Never,
 }
 
@@ -39,27 +38,27 @@ impl VerifyRows {
     }
 }
 
-/// A way in which a statement can reach the nodes.
+/// A technique for running a statement, which the policy can forbid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Strategy {
-    /// Everywhere at once.
+    /// TOI: on all nodes at once.
     Toi,
     /// As several statements that are cheaper.
     Split,
-    /// Node by node.
+    /// RSU: node by node.
     Rsu,
-    /// Node by node, while triggers keep the conditions.
+    /// RSU, with guard triggers that enforce its conditions.
     Guards,
-    /// By columns that are filled beside the old ones.
+    /// By shadow columns, which are backfilled beside the old ones.
     #[serde(rename = "new-column")]
     ShadowColumn,
-    /// By a copying tool.
+    /// By a table copy with pt-online-schema-change.
     PtOsc,
 }
 
 impl Strategy {
-    /// The words for the ways.
+    /// The names of the strategies in the configuration.
     pub const NAMES: [(&'static str, Self); 6] = [
         ("toi", Self::Toi),
         ("split", Self::Split),
@@ -69,7 +68,7 @@ impl Strategy {
         ("pt-osc", Self::PtOsc),
     ];
 
-    /// As the configuration has it.
+    /// The strategy's name in the configuration.
     pub fn name(self) -> &'static str {
         Self::NAMES.iter().find(|(_, way)| *way == self).map_or("", |(name, _)| name)
     }
@@ -82,7 +81,7 @@ pub struct Policy {
     pub max_stall: Duration,
     /// How long a node's sessions may take to leave.
     pub drain_timeout: Duration,
-    /// A connection that has been idle for so long is closed while its node is drained; `None`: none is before `drain_timeout`.
+    /// A drain closes connections that have been idle for this long. `None`: it closes none before `drain_timeout`.
     #[serde(default)]
     pub close_unused: Option<Duration>,
     /// A drain closes every connection between two transactions at once, also those that are in use.
@@ -97,25 +96,23 @@ pub struct Policy {
     pub settle: Duration,
     /// Nodes that must stay in service at any time.
     pub min_serving: usize,
-    /// The ways that no statement may take by itself.
+    /// The strategies that the plan may not choose automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forbid: Vec<Strategy>,
     /// How long dropped columns and tables are kept, so that the drop can be taken back; `None` where they are not. A plan
     /// holds the statements that keep them, and so does not rest on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dropped: Option<Duration>,
-    /// When a run compares rows.
     #[serde(default, skip_serializing_if = "VerifyRows::is_auto")]
     pub verify_rows: VerifyRows,
 }
 
 impl Policy {
-    /// Whether a plan may choose this way.
     pub fn allows(&self, way: Strategy) -> bool {
         !self.forbid.contains(&way)
     }
 
-    /// Its limits by name, in words that change when they do.
+    /// The policy's settings as name and text, so that a change to them can be detected.
     pub(crate) fn in_words(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let after = match self.after_drain_timeout {
             AfterDrainTimeout::Stop => "stop",
@@ -134,14 +131,15 @@ impl Policy {
         .into_iter()
         .chain(self.move_pools.then(|| ("move_pools", "true".to_owned())))
         .chain(match self.verify_rows {
-            // Plans that were saved before there was such a key stay fresh.
+            // The default is left out, so that saved plans without this key do not become stale.
             VerifyRows::Auto => None,
             VerifyRows::Always => Some(("verify_rows", "always".to_owned())),
             VerifyRows::Never => Some(("verify_rows", "never".to_owned())),
         })
     }
 
-    /// Takes over how nodes are drained. A run that stopped at a drain goes on with the settings that its message advised.
+    /// Adopts the drain settings of the current policy `now`. A run that stopped at a drain can then resume with the settings
+    /// that its message advised.
     pub(crate) fn drain_as(&mut self, now: &Self) {
         *self = Self {
             max_stall: self.max_stall,

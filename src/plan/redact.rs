@@ -14,7 +14,7 @@ impl Plan {
         self.clone().into_shown()
     }
 
-    /// The same without a copy.
+    /// Like [`Self::shown`], but consumes the plan instead of cloning it.
     pub(crate) fn into_shown(self) -> Self {
         let mut plan = self;
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
@@ -26,7 +26,7 @@ impl Plan {
                 way.sql.iter_mut().for_each(hide);
             }
             statement.destroys.iter_mut().filter_map(|destroyed| destroyed.loss.keep.as_mut()).for_each(hide);
-            // How a copy is done names the clauses.
+            // The copy request and the split repeat the statement's clauses, secrets included.
             statement.copy = None;
             statement.split = None;
         }
@@ -57,7 +57,7 @@ impl Plan {
                 destroyed.loss.keep = None;
             }
             if let Some(copy) = &mut statement.copy {
-                // What is left of a copy can be removed without it.
+                // Cleaning up after a copy does not need its clauses or queries.
                 copy.alter.clear();
                 copy.guards.clear();
             }
@@ -68,7 +68,7 @@ impl Plan {
         for statement in &mut plan.statements {
             statement.source.written.take_if(|written| may_hold_secret(written));
             statement.source.session.retain(|sql| !may_hold_secret(sql));
-            // A run that goes on from the journal stops where it needs a text that is not there.
+            // Blank these texts instead of removing them, so that a resumed run stops where it needs one.
             let texts =
                 statement.source.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
             texts.filter(|sql| may_hold_secret(sql)).for_each(String::clear);
@@ -83,7 +83,7 @@ impl Plan {
 }
 
 fn has_secret(statement: &PlannedStatement) -> bool {
-    // What keeps a column may be made of another statement.
+    // The suggested MODIFY that keeps a column may hold text from another statement.
     let mut keeps = statement.destroys.iter().filter_map(|destroyed| destroyed.loss.keep.as_deref());
     may_hold_secret(&statement.source.sql) || may_hold_secret(&statement.execute) || keeps.any(may_hold_secret)
 }

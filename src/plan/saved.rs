@@ -4,10 +4,10 @@ use super::seal::{FORMAT, seal_of};
 use super::{Basis, Plan, PlannedStatement};
 use crate::sql::without_secrets;
 
-/// Accepting this code runs today's plan in the place of one that an earlier version has saved.
+/// The `--accept` code for running today's plan instead of one that an earlier release saved.
 pub(crate) const REPLANNED: &str = "replanned";
 
-/// A saved plan whose seal holds.
+/// A saved plan whose hash has been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct SavedPlan {
     pub(crate) plan: Plan,
@@ -19,30 +19,27 @@ pub(crate) struct SavedPlan {
 pub(crate) enum Difference {
     /// The cluster, the tables or the policy have changed.
     Stale(Vec<String>),
-    /// They have not. An earlier version made the plan, and this one would run it in another way.
+    /// Cluster, tables and policy are unchanged, but an earlier release made the plan and this one would run it differently.
     Replanned(Vec<String>),
 }
 
 impl SavedPlan {
-    /// `None` where the seal is missing or broken.
-    ///
-    /// # Errors
-    /// When the file is no plan.
+    /// Parses a saved plan. `None` where its hash is missing or wrong; an error where the file is no plan.
     pub(crate) fn read(file: &[u8]) -> Result<Option<Self>, serde_json::Error> {
         let plan: Plan = serde_json::from_slice(file)?;
-        // Another version has sealed other fields. And a tool may have sorted the keys of this version's file.
+        // Accept either hash: another release has other fields, and a tool may have reordered the keys of this release's file.
         let seals = [serde_json::from_slice(file)?, serde_json::to_value(&plan)?].map(seal_of);
         let basis = plan.basis.clone().filter(|basis| seals.contains(&basis.hash));
         Ok(basis.map(|basis| Self { plan, basis }))
     }
 
-    /// `None` where today's plan of the same statements does what this one does.
+    /// How today's plan for the same statements differs from this saved one; `None` if both do the same.
     pub(crate) fn difference(&self, today: &Plan) -> Option<Difference> {
         let mut now = today.basis.clone().unwrap_or_else(|| self.basis.clone());
         let mut then = self.basis.clone();
         let is_earlier = then.format < FORMAT;
         if is_earlier {
-            // It looked at less than this version does, and what it decided is compared below.
+            // Compare only the facts that the earlier release recorded. Its decisions are compared below.
             then.parts.retain(|name, _| !name.starts_with("statement ") && !name.starts_with("method of statement "));
             now.parts.retain(|name, _| then.parts.contains_key(name));
         }
@@ -81,7 +78,7 @@ impl SavedPlan {
 
 const OTHER_PASSES: &str = "The statements would now be grouped or run in another way.";
 
-/// What a run does for a statement, by name. Words that only explain it are left out: every version has its own.
+/// What a run does for a statement, as named texts for comparison. Explanations are left out, because each release has its own.
 fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     let or_none = |text: Option<String>| text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned());
     let guards = statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));

@@ -11,7 +11,7 @@ use crate::sql::without_secrets;
 pub const FORMAT: u32 = 3;
 
 impl Basis {
-    /// A basis of these parts, not yet sealed.
+    /// A basis with these facts and no hash yet.
     fn of(parts: impl IntoIterator<Item = (String, String)>) -> Self {
         Self { format: FORMAT, hash: String::new(), parts: parts.into_iter().collect() }
     }
@@ -61,7 +61,7 @@ fn other_lines(then: &str, now: &str) -> String {
 }
 
 impl Plan {
-    /// Says what the plan rests on, and seals it. Nothing of it may change afterwards.
+    /// Records the facts that the plan rests on, and stores a hash of the whole plan. The plan must not change afterwards.
     pub(crate) fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
         self.basis = Some(Basis::of(parts));
         // The same as `seal_of`, without two more copies of each statement.

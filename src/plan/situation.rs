@@ -16,15 +16,12 @@ static NO_REASONS: BTreeMap<usize, Reason> = BTreeMap::new();
 pub struct Situation<'a> {
     /// The version that the plan is for, in the server's own words.
     pub server_version: &'a str,
-    /// The site's limits.
     pub policy: &'a Policy,
-    /// How fast the servers are.
     pub rates: Rates,
-    /// Where a roll could happen.
     pub rolling: Rolling,
     /// The nodes in the order of a roll.
     pub nodes: &'a [String],
-    /// What the user asked for.
+    /// The method given with `--method`.
     pub wanted: Override,
     /// The codes that the user accepted.
     pub accepted: &'a [String],
@@ -32,17 +29,17 @@ pub struct Situation<'a> {
     pub sizes: &'a BTreeMap<TableName, TableFacts>,
     /// The smallest buffer pool of all nodes, in bytes, where it is known.
     pub memory: Option<f64>,
-    /// By statement: what the rows, or the server's parser, have against it.
+    /// By statement number: why the rows, or the server's parser, rule the statement out.
     pub obstacles: &'a BTreeMap<usize, Vec<Reason>>,
-    /// By statement: what the rows have against a roll of it, and against a roll only.
+    /// By statement number: existing rows that fit only one of the two schemas. They rule out RSU, but no other method.
     pub misfits: &'a BTreeMap<usize, Reason>,
-    /// The copying tool is installed.
+    /// pt-online-schema-change is installed.
     pub copies: bool,
-    /// The database for tables of the run's own.
+    /// The journal's database, which also holds the run's helper tables.
     pub home: &'a str,
     /// By statement: why no trigger may be made on its table.
     pub unguardable: &'a BTreeMap<usize, Reason>,
-    /// By table: why no trigger may watch it.
+    /// By table: why no trigger can record or fence client writes to it.
     pub no_triggers: &'a BTreeMap<TableName, Reason>,
 }
 
@@ -68,7 +65,6 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether the user has accepted this code.
     pub(super) fn accepts(&self, code: &str) -> bool {
         self.accepted.iter().any(|accepted| accepted == code)
     }

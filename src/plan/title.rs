@@ -1,4 +1,4 @@
-//! What a run is called.
+//! The title of a run.
 
 use super::Plan;
 use crate::ddl::ast::Kind;
@@ -11,7 +11,7 @@ impl Plan {
         let dialect = self.dialect();
         let mut parts: Vec<(String, usize)> = Vec::new();
         for statement in sent() {
-            // What runs a copy is no SQL.
+            // Use the user's SQL where `execute` is not one plain statement, as for pt-osc and shadow columns.
             let own = statement.method.swaps() || statement.execute.trim().is_empty();
             let sent = if own { &statement.source.sql } else { &statement.execute };
             let tree = crate::ddl::parse(sent, dialect);

@@ -36,7 +36,7 @@ pub enum Method {
 }
 
 impl Method {
-    /// As plans print it.
+    /// The method's name as plans print it.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Toi => "TOI",
@@ -48,7 +48,7 @@ impl Method {
         }
     }
 
-    /// Whether rows are copied while clients work, before one statement puts the copy in the old one's place.
+    /// Whether the method copies rows online, and then swaps the copy in with one statement.
     pub(crate) const fn swaps(self) -> bool {
         matches!(self, Self::ShadowColumn | Self::PtOsc)
     }
@@ -63,12 +63,12 @@ pub struct Estimate {
     pub bytes: Option<u64>,
     /// How long no write of the cluster finishes.
     pub stall_seconds: Option<f64>,
-    /// From the first action to the last.
+    /// The duration of the statement, from its first action to its last.
     pub total_seconds: Option<f64>,
-    /// How long one node works on it; what past runs are compared with.
+    /// The time that one node works on the statement. Past runs are compared with this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_seconds: Option<f64>,
-    /// The part of `node_seconds` that it would take without any row.
+    /// The part of `node_seconds` that does not depend on the number of rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed_seconds: Option<f64>,
     /// `node_seconds` rests on no guess, so the real time shows how fast the servers are.
@@ -82,11 +82,10 @@ pub struct Estimate {
 /// One statement of a [`Split`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SplitStatement {
-    /// The text.
     pub sql: String,
-    /// What the server will do on the table that the statement before it leaves.
+    /// The algorithm that the server will use, on the table that the previous part leaves.
     pub algorithm: Option<Algorithm>,
-    /// The weakest lock that the server accepts for that.
+    /// The weakest lock that the server accepts with that algorithm.
     pub lock: Option<Lock>,
     /// Seconds of stall in TOI; `None` when the size is not known.
     pub stall_seconds: Option<f64>,
@@ -95,9 +94,8 @@ pub struct SplitStatement {
 /// The same change in several statements that are cheaper together than the one that was written.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Split {
-    /// The statements, in this order.
     pub statements: Vec<SplitStatement>,
-    /// Seconds of stall in TOI, all of them together.
+    /// The stall in TOI of all parts together, in seconds.
     pub stall_seconds: Option<f64>,
     /// Seconds of stall of the statement as it was written, in TOI.
     pub whole_stall_seconds: Option<f64>,
@@ -118,17 +116,16 @@ impl From<ddl::Window> for ConversionWindow {
     }
 }
 
-/// An UPDATE that sweeps a whole table, and changes only the rows that are not as it wants them.
+/// An UPDATE that repeats a backfill over the whole table, changing only the rows that are out of date. Found only in stored
+/// plans of format 2.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
-    /// The number of the statement that it repeats, the last one of several.
+    /// The number of the statement that the UPDATE repeats; the last one if there are several.
     pub statement: usize,
-    /// The numbers of all of them.
+    /// The numbers of all statements that the UPDATE repeats.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub all: Vec<usize>,
-    /// What is sent.
     pub sql: String,
-    /// How it is run in chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<Chunks>,
 }
@@ -136,64 +133,60 @@ pub struct Sweep {
 /// A statement that runs in the session of the migration and changes no row: a SET, a query, or a check of what the plan has assumed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionStep {
-    /// The text.
     pub sql: String,
-    /// The default database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// It does the same whenever it runs, so a new session gets it again. What the others leave is saved.
+    /// The step has the same effect whenever it runs, so a new session replays it. The results of other steps are saved instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub constant: bool,
 }
 
-/// A change of columns by new ones.
+/// The SQL that changes columns by shadow columns: add them, backfill them, swap the names, drop the old ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShadowColumn {
-    /// The table.
     pub table: TableName,
-    /// A column that changes.
+    /// The first of the columns that change.
     pub column: String,
-    /// The hidden column beside it. It is the new one until the names are swapped, and then the old one.
+    /// The hidden column beside `column`. It is the new column until the names are swapped, and the old one afterwards.
     pub hidden: String,
-    /// Adds the hidden columns.
+    /// The statement that adds the hidden columns.
     pub add: String,
-    /// Keep the hidden columns in step with the others.
+    /// The triggers that keep the hidden columns in sync with the originals.
     pub triggers: Vec<GuardObject>,
-    /// Fills the hidden columns where they are not in step.
+    /// The backfill: an UPDATE of the rows whose hidden columns are out of sync.
     pub fill: String,
-    /// How that is run in chunks.
+    /// How the backfill is chunked.
     pub parts: Chunks,
-    /// Swaps the names.
+    /// The statement that swaps the names of the old and the new columns.
     pub swap: String,
-    /// Drops the hidden columns.
+    /// The statement that drops the hidden columns.
     pub drop: String,
-    /// Find rows that only ALTER TABLE itself is known to convert. They are asked before the backfill, and before the swap.
+    /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub irregular: Vec<LateCheck>,
-    /// Finds rows whose hidden columns do not hold what ALTER TABLE would store. It is asked before the swap.
+    /// The row check before the swap, for rows whose hidden columns differ from what ALTER TABLE would store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<LateCheck>,
 }
 
-/// A table after a statement.
+/// A table with the hash of the definition that a statement left in the rehearsal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftTable {
-    /// Which.
     pub table: TableName,
-    /// The SHA-256 of its definition, as `verify` compares it.
+    /// The SHA-256 of the table's definition, in the form that `verify` compares.
     pub definition: String,
 }
 
 /// Where a statement stands, and the session that it runs in.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatementSource {
-    /// The file it stands in, `-` for standard input, `-e` for the command line.
+    /// The file that holds the statement; `-` for standard input, `-e` for the command line.
     pub file: String,
-    /// The 1-based line at which it begins.
+    /// The line at which the statement begins, from 1.
     pub line: usize,
-    /// The statement: as it was written, or one that stands in its place.
+    /// The statement's SQL: as the user wrote it, or a replacement.
     pub sql: String,
-    /// The user's statement, where `sql` is one that stands in its place.
+    /// The user's original statement, where `sql` replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<String>,
     /// The constant `SET` statements that are in force here. A session other than the migration's own runs them first.
@@ -205,153 +198,152 @@ pub struct StatementSource {
     /// The default database in force at this statement, for unqualified names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// The database that its file is applied to, with a folder or `--databases`.
+    /// The tenant database that the statement's file is applied to, with a folder or `--databases`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
 
-/// What a statement acts on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StatementEffect {
-    /// What its head says.
+    /// The kind of statement, by its leading keywords.
     pub kind: Kind,
-    /// `db.table`, where there is one, as it is shown. A name may hold a dot itself.
+    /// The statement's object as `db.table`, for display. It cannot be split reliably, because a name may contain a dot.
     pub object: Option<String>,
-    /// The objects that it makes, changes or drops, of any kind; `object` is the first. A new trigger is followed by its table.
+    /// The objects of any kind that the statement creates, changes or drops; `object` is the first. A new trigger is followed by
+    /// its table.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<TableName>,
-    /// The tables that it concerns.
+    /// The tables that the statement concerns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableName>,
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`.
     pub operations: Vec<ClauseSummary>,
-    /// What the account that runs it must be allowed.
+    /// The privileges that the statement needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
 }
 
-/// What a server did with a statement on empty copies of its tables.
+/// The result of a statement's rehearsal on empty copies of its tables.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ScratchResult {
-    /// What a server did on an empty copy of the table; `algorithm` and `lock` are what the plan counts on.
+    /// The algorithm and lock that the server chose in the rehearsal. The plan counts on the statement's own `algorithm` and
+    /// `lock`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_empty_copy: Option<ServerChoice>,
-    /// The tables that it leaves, as a server showed them on empty copies.
+    /// The definitions that the statement left in the rehearsal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaves: Vec<LeftTable>,
 }
 
-/// How a run tells whether a statement has run, and whether it may send it again.
+/// How a run finds out whether a statement took effect, and whether it may be sent again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Idempotence {
-    /// The definition of its object must be another one afterwards.
+    /// A successful statement must change its object's definition, so an unchanged one means that it did not run.
     #[serde(default)]
     pub must_show: bool,
-    /// Running it twice does no harm: at worst the server says that it is done already.
+    /// Running the statement twice is harmless: at worst the server says that it is done already.
     #[serde(default)]
     pub repeatable: bool,
-    /// It may change objects of its database that `tables` does not name: routines, or a table under a new name.
+    /// The statement may change objects of its database that `tables` does not name: routines, or a table under a new name.
     #[serde(default = "yes")]
     pub reaches_others: bool,
 }
 
-/// One statement of the plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlannedStatement {
-    /// 1-based, in the order of the input.
+    /// The statement's number, from 1, in the order of the input.
     pub index: usize,
-    /// Where it stands, and the session that it runs in.
+    /// The statement's text and position, and the session that it runs in.
     #[serde(flatten)]
     pub source: StatementSource,
-    /// What it acts on.
     #[serde(flatten)]
     pub effect: StatementEffect,
-    /// The data that it destroys. Nothing of it happens without a person's word.
+    /// The data that the statement destroys. It runs only with the user's consent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destroys: Vec<Destroyed>,
-    /// What it drops and keeps, so that it can be taken back.
+    /// The dropped columns and tables that are kept for `restore`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps: Vec<Keeps>,
-    /// What the server will do; `None` where the notion does not apply.
+    /// The algorithm that the server will use; `None` for statements that have none.
     pub algorithm: Option<Algorithm>,
-    /// The weakest lock that the server accepts for that.
+    /// The weakest lock that the server accepts with that algorithm.
     pub lock: Option<Lock>,
-    /// What a server did with it on empty copies of its tables.
+    /// What the server did with the statement on empty copies of its tables.
     #[serde(flatten)]
     pub rehearsal: ScratchResult,
     /// Whether old and new schema can live side by side.
     pub rsu: Compatibility,
-    /// How it will run.
     pub method: Method,
-    /// Why, most important first.
+    /// Notes on the statement and the choice of its method, most important first.
     pub reasons: Vec<Reason>,
     /// The codes of those reasons that decided on the method.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub decided_by: Vec<String>,
-    /// The codes that let it run, where it is refused and accepting them is all that it takes.
+    /// For a refused statement: the `--accept` codes that would let it run, if nothing else is needed.
     #[serde(skip)]
     pub open: Vec<String>,
     /// What had to be accepted for this method, or would have to be.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// What else would be possible.
+    /// Other ways to make the change, as advice for the user.
     #[serde(default)]
     pub alternatives: Vec<Reason>,
-    /// The same in several statements, where that is cheaper.
+    /// The same change in several statements, where that is cheaper.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<Split>,
     /// The text that is sent: the user's, plus clauses added on purpose.
     pub execute: String,
-    /// How a run tells whether it has run, and whether it may send it again.
+    /// How a run finds out whether the statement took effect, and whether it may be sent again.
     #[serde(flatten)]
     pub idempotence: Idempotence,
-    /// What it will cost.
     pub estimate: Estimate,
-    /// How to undo it.
+    /// The statement's inverse.
     #[serde(rename = "way_back", default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<ddl::Rollback>,
     /// The conversion window that a roll of this statement needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversion_window: Option<ConversionWindow>,
-    /// The triggers that keep the conditions of its roll.
+    /// The triggers that enforce the conditions of RSU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guards: Option<TableGuards>,
-    /// What the rows are asked right before it runs, because earlier statements of the plan change them.
+    /// The row checks that run just before the statement, because its rows can change after planning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
-    /// Only in stored plans of format 2: UPDATEs that were to sweep the table before it. They can damage rows, and are not run.
+    /// Only in stored plans of format 2: UPDATEs that were to repeat a backfill before this statement. They can damage rows, and
+    /// are never run.
     #[serde(rename = "again", default, skip_serializing_if = "Vec::is_empty")]
     pub sweeps: Vec<Sweep>,
-    /// The triggers that watch the writes of clients until it has run.
+    /// The triggers that record or fence client writes until this statement has run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub watches: Vec<Watch>,
-    /// The tables whose rows the run compares on all nodes because of it, after its last statement.
+    /// The tables whose rows are compared on all nodes at the end of the run, because of this statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_rows: Vec<TableName>,
-    /// Views, triggers, routines and events that fail after it.
+    /// Views, triggers, routines and events that the statement breaks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependents: Vec<Dependent>,
-    /// How it is run, where the method is ROWS.
+    /// The transaction and chunks of a row change, where the method is ROWS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rows: Option<RowWork>,
-    /// Nothing is sent for it: it shapes the session of others, or is left out.
+    /// The statement changes nothing on the cluster: it only sets up the session, or is skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
-    /// What is done where the method is NEW-COLUMN.
+    /// The SQL of the shadow-column method, where that is chosen.
     #[serde(rename = "new_column", default, skip_serializing_if = "Option::is_none")]
     pub shadow_column: Option<ShadowColumn>,
-    /// What the copying tool is asked for, where the method is PT-OSC.
+    /// The request for pt-online-schema-change, where that method is chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<TableCopy>,
 }
 
 impl PlannedStatement {
-    /// Whether running it sends anything to a node.
+    /// Whether the statement changes schema or rows, unlike a session setting or a skipped statement.
     pub(crate) fn touches_cluster(&self) -> bool {
         !self.idle
     }
 
-    /// The table that it is about. A plan of an earlier version has no `names`, and its roll needs the table for the gate as well.
+    /// The statement's table. Falls back on `object` for plans of earlier releases, which lack `names`: RSU needs the table for
+    /// its gate.
     pub fn table(&self) -> Option<TableName> {
         self.effect.names.first().cloned().or_else(|| {
             let object = self.effect.object.as_deref()?;
@@ -360,7 +352,6 @@ impl PlannedStatement {
         })
     }
 
-    /// All its reasons, as one text.
     pub(crate) fn why(&self) -> String {
         self.reasons.iter().map(|reason| reason.text.as_str()).collect::<Vec<_>>().join(" ")
     }
@@ -374,7 +365,7 @@ impl PlannedStatement {
 /// Neighbouring statements that run together: one statement in TOI or by a copy, or one roll over all nodes with one drain each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pass {
-    /// Any but `Refuse`.
+    /// The method of all its statements; never `Refuse`.
     pub method: Method,
     /// The 1-based indexes of the statements, in order.
     pub statements: Vec<usize>,
@@ -385,26 +376,25 @@ pub struct Pass {
 pub struct Plan {
     /// The version of this format.
     pub v: u32,
-    /// The version that the plan was made for.
+    /// The server version that the plan was made for.
     pub server_version: String,
-    /// What a migration tool sent, where these statements are in its place.
+    /// The SQL that a migration tool sent, where these statements replace it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent: Option<String>,
-    /// These statements roll back what the tool sent.
+    /// These statements roll back what the migration tool sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rolls_back: bool,
-    /// The statements, in order.
     pub statements: Vec<PlannedStatement>,
     /// The files, and what the journal records of them.
     #[serde(default, flatten)]
     pub files: PlannedFiles,
-    /// What each file was taken for.
+    /// A summary of each file, such as the framework that it was recognised as.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_as: Vec<FileSummary>,
     /// How many statements of the files belong to the other way (up or down), and are not part of the plan.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
-    /// How they run. Empty when any statement is refused.
+    /// The statements, grouped into passes. Empty when any statement is refused.
     #[serde(default)]
     pub passes: Vec<Pass>,
     /// The names of the nodes in the order of a roll: that of the configuration, with the writer last. Empty for an offline plan.
@@ -413,10 +403,9 @@ pub struct Plan {
     /// The node that takes the clients' writes, where that is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writer: Option<Writer>,
-    /// Nodes that went away for good while it ran: it ends without them.
+    /// Nodes that were lost for good during the run, which finishes without them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// The limits that the plan keeps to.
     #[serde(default)]
     pub policy: Policy,
     /// What the user asked for with `--method`.
@@ -425,7 +414,7 @@ pub struct Plan {
     /// The codes of the conditions that the user accepted.
     #[serde(default)]
     pub accepted: Vec<String>,
-    /// How long the questions to the rows of one statement may take. `None` for an offline plan, which asks none.
+    /// The time limit for the row checks of one statement. `None` for an offline plan, which makes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_timeout: Option<Duration>,
     /// How fast the servers are taken to be.
@@ -437,20 +426,19 @@ pub struct Plan {
     pub basis: Option<Basis>,
 }
 
-/// The one node that clients write to. It gets the row changes, and its turn in a roll comes last.
+/// The one node that clients write to. It gets the row changes, and goes last in RSU.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Writer {
-    /// Its name.
     pub node: String,
-    /// A connection stays with it until its client closes it: no balancer moves sessions by itself.
+    /// Connections stay on the writer until their clients close them: no balancer moves sessions by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pinned: bool,
-    /// The standby that takes the writes during its turn, where that has `read_only`.
+    /// The standby that takes the writes while the writer is out of rotation, if it has `read_only` on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_standby: Option<String>,
 }
 
-/// What is assumed of a plan of an earlier version, which does not say it.
+/// The serde default for a flag that plans of earlier releases lack.
 fn yes() -> bool {
     true
 }
@@ -461,12 +449,12 @@ fn is_zero(number: &usize) -> bool {
 }
 
 impl Plan {
-    /// What its statements are read with again.
+    /// The dialect in which the plan's statements are parsed again.
     pub fn dialect(&self) -> Dialect {
         Dialect::new(self.server_version.parse().unwrap_or(ServerVersion::new(10, 11, 0)))
     }
 
-    /// The node that gets row changes, and statements for all nodes.
+    /// The node to which row changes and TOI statements are sent: the writer, or else the first node.
     pub(crate) fn first_to_get_it(&self) -> Option<&str> {
         let writer = self.writer.as_ref().map(|writer| &writer.node).filter(|node| self.nodes.contains(node));
         writer.or(self.nodes.first()).map(String::as_str)
@@ -477,13 +465,13 @@ impl Plan {
         self.passes.iter().any(|pass| pass.method == Method::Rsu)
     }
 
-    /// Notes what its files were taken for.
+    /// Stores the files' summaries, and counts the statements that belong to the other direction.
     pub(crate) fn take_summaries(&mut self, files: Vec<FileSummary>) {
         self.left_out = files.iter().map(|file| file.other_way).sum();
         self.read_as = files;
     }
 
-    /// Notes its files. One that was given no database is recorded in the first that it changes.
+    /// Stores the plan's files. A file without a database is recorded under the first database that it changes.
     pub(crate) fn take_files(&mut self, mut files: PlannedFiles) {
         for file in files.all.iter_mut().filter(|file| file.database.is_empty()) {
             let mut own =
@@ -493,7 +481,6 @@ impl Plan {
         self.files = files;
     }
 
-    /// The statement with that index.
     pub fn statement(&self, index: usize) -> Option<&PlannedStatement> {
         let at_its_place = self.statements.get(index.wrapping_sub(1)).filter(|statement| statement.index == index);
         at_its_place.or_else(|| self.statements.iter().find(|statement| statement.index == index))
@@ -505,17 +492,15 @@ impl Plan {
         pass.flat_map(|pass| &pass.statements).filter_map(|index| self.statement(*index)).collect()
     }
 
-    /// The statements that are refused.
     pub(crate) fn refused(&self) -> impl Iterator<Item = &PlannedStatement> {
         self.statements.iter().filter(|statement| statement.method == Method::Refuse)
     }
 
-    /// Whether the user has accepted this code.
     pub(crate) fn accepts(&self, code: &str) -> bool {
         self.accepted.iter().any(|accepted| accepted == code)
     }
 
-    /// The data that it destroys, statement by statement.
+    /// All data that the plan destroys, in the order of its statements.
     pub fn destroys(&self) -> impl Iterator<Item = &Destroyed> {
         self.statements.iter().flat_map(|statement| &statement.destroys)
     }
@@ -538,13 +523,13 @@ impl Plan {
 /// What a plan rests on, and the plan's seal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Basis {
-    /// The format of the version that made the plan. Formats 1 and 2 do not say it.
+    /// The storage format of the release that made the plan; 0 for formats 1 and 2, which do not record it.
     #[serde(default)]
     pub format: u32,
     /// SHA-256 over the whole plan as JSON in which this field is empty, in hexadecimal. It shows an edited file, not
     /// one that was forged: whoever can write the file can compute it.
     pub hash: String,
-    /// What it rests on, by name: `table app.t`, `setting sql_mode`, `statement 1`.
+    /// The facts that the plan rests on, by name: `table app.t`, `setting sql_mode`, `statement 1`.
     pub parts: BTreeMap<String, String>,
 }
 
@@ -564,28 +549,26 @@ pub enum Override {
 }
 
 impl Override {
-    /// Whether a statement may come to be rolled.
+    /// Whether RSU may be chosen under this override.
     pub(crate) fn may_roll(self) -> bool {
         matches!(self, Self::Auto | Self::Rsu)
     }
 
-    /// Whether the plan chooses.
     pub(crate) fn is_auto(&self) -> bool {
         *self == Self::Auto
     }
 }
 
-/// An object that fails after a statement.
+/// A view, trigger, routine or event that a statement breaks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependent {
-    /// The statement, from 1.
+    /// The number of the statement that breaks the object, from 1.
     #[serde(skip)]
     pub index: usize,
-    /// The object.
     pub object: Object,
-    /// What it needs, in words: the column `state` of app.t.
+    /// What the object loses, in words: the column `state` of app.t.
     pub needs: String,
-    /// Whether it is sure; else it could not be read whole.
+    /// The object fails for certain. If false, it could not be fully parsed and only may fail.
     pub sure: bool,
     /// For a trigger: the writes that fail with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -597,119 +580,114 @@ pub struct Dependent {
 pub struct TableGuards {
     /// The table that the statement changes.
     pub table: TableName,
-    /// Tables of the run's own, in the journal's database. They come first, and go last.
+    /// Helper tables in the journal's database. They are created before the triggers, and dropped after them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<GuardObject>,
     /// The triggers that all nodes get before the first one changes.
     pub triggers: Vec<GuardObject>,
-    /// Those that a node gets when it has changed.
+    /// The triggers that a node gets only after its own change, because they name what only the new schema has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub local: Vec<GuardObject>,
 }
 
-/// A trigger or a table.
+/// A temporary trigger or helper table that the run creates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuardObject {
-    /// Its database.
     pub database: String,
-    /// Its name.
     pub name: String,
-    /// The statement that makes it, whether or not it is there.
+    /// The CREATE statement, which also works if the object exists.
     pub create: String,
 }
 
 /// A column or a table that a statement drops and that is kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keeps {
-    /// Its name before: `app.users` or `app.users.email`.
+    /// The name before the drop: `app.users` or `app.users.email`.
     pub name: String,
-    /// The name under which it is kept.
     pub kept_as: String,
-    /// From then on `schema purge` removes it. UTC.
+    /// The time, in UTC, from which `schema purge` removes the object.
     pub until: String,
 }
 
 /// Data that a statement destroys, and how much.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destroyed {
-    /// What.
     #[serde(flatten)]
     pub loss: Loss,
     /// Rows that are lost, or lose a value, from the statistics; `None` where unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rows: Option<u64>,
-    /// Bytes of them.
+    /// The bytes of the lost rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
-    /// Why it is not kept although the policy keeps what is dropped.
+    /// Why the data is not kept, although the policy has `keep_dropped`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_kept: Option<String>,
 }
 
-/// How a server ran a statement.
+/// The algorithm and lock with which a server ran a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServerChoice {
-    /// What it used.
     pub algorithm: Algorithm,
-    /// The weakest lock that it took for that; `None` where the grammar takes no LOCK.
+    /// The weakest lock that the server accepted; `None` where the statement takes no LOCK clause.
     pub lock: Option<Lock>,
 }
 
 /// How a statement that changes rows is run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowWork {
-    /// Statements with the same number are one transaction; it is the index of the first of them.
+    /// The number of the first statement of the transaction. Statements with the same `unit` commit together.
     pub unit: usize,
-    /// How it can be run in chunks, along a primary key.
+    /// How the statement can run in chunks along a primary key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<Chunks>,
-    /// It needs what an earlier statement of its session left.
+    /// The statement depends on state that an earlier statement left in the session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_session: bool,
-    /// The BEGIN of the transaction that the file has around it.
+    /// The statement number of the BEGIN, where the file has a transaction around this statement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<usize>,
-    /// So many rows fit the policy as one write set. With more it runs in chunks.
+    /// The most rows that the policy allows in one write set. With more, the statement runs in chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_up_to: Option<u64>,
-    /// It may change more rows than one write set should ever hold.
+    /// The statement may change more rows than one write set should ever hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub large: bool,
     /// The migration has chosen its isolation level.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
-    /// What it does, where it is a CALL or a block.
+    /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
 }
 
 impl RowWork {
-    /// Whether it is a CALL or a block whose statements commit one by one, as on a plain server: it commits itself, or it is too large
-    /// for one write set.
+    /// Whether this is a CALL or block whose statements commit one by one, as on a plain server. That is so where it has its own
+    /// COMMIT, or is too large for one write set.
     pub(crate) fn commits_itself(&self) -> bool {
         self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
     }
 
-    /// A transaction of its own for each part.
+    /// A row change that runs in chunks, each in its own transaction.
     pub(crate) fn in_chunks(unit: usize, parts: Chunks) -> Self {
         Self { unit, parts: Some(parts), ..Self::default() }
     }
 }
 
-/// Triggers on one table, from one statement to the one that this belongs to.
+/// Triggers that record or reject (fence) client writes to one table, from statement `from` until the statement that owns this
+/// watch. They keep writes from being lost after a backfill, and stand in for LOCK TABLES.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watch {
-    /// The name of its lock, and of its records.
+    /// The name of the user lock that raises the fence, which also tags the recorded keys.
     pub name: String,
-    /// The table.
     pub table: TableName,
-    /// The triggers are made before this statement.
+    /// The number of the statement before which the triggers are created.
     pub from: usize,
-    /// The triggers.
     pub triggers: Vec<GuardObject>,
-    /// They record the writes that they let pass. Those of LOCK TABLES do not.
+    /// The triggers record the writes that they let pass. Those for LOCK TABLES do not.
     pub records: bool,
-    /// What is run on the recorded rows. Then the fence is only up for the last moment; else all the time.
+    /// The backfill to replay on the recorded rows. With one, writes are fenced only for the last moment; without, the whole
+    /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
 }
@@ -717,20 +695,17 @@ pub struct Watch {
 /// The UPDATEs of a backfill, to be run again on rows that clients have written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replay {
-    /// The statement in whose database and settings they run.
+    /// The number of the statement whose database and settings the UPDATEs use.
     pub statement: usize,
-    /// In order.
     pub updates: Vec<ReplayedUpdate>,
-    /// Only rows are touched in which this column is NULL.
+    /// Restricts the replay to rows in which this column is NULL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub where_null: Option<String>,
 }
 
-/// One UPDATE of a [`Replay`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayedUpdate {
-    /// The text.
     pub sql: String,
-    /// Where keys are put into it.
+    /// The primary key, and the position in `sql` at which a condition on it is inserted.
     pub parts: Chunks,
 }

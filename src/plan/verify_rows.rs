@@ -18,14 +18,14 @@ const CHANGE_COLUMNS: [&str; 7] = [
     "opaque",
 ];
 
-/// A comparison that gives way to clients; see `docs/benchmarks.md`.
+/// The speed of a row comparison that is throttled for clients; see `docs/benchmarks.md`.
 const BYTES_A_SECOND: f64 = 10e6;
 const SECONDS_A_TABLE: f64 = 0.05;
 
-/// Gives each table to the last statement that is a reason to compare it, and adds the time to that statement's. `to_innodb`
-/// are the indexes of the statements for which [`makes_innodb`] holds.
+/// Attaches each table whose rows must be compared to the last statement that calls for it, and adds the time to its estimate.
+/// `to_innodb` has the indexes of the statements for which [`makes_innodb`] holds.
 pub(super) fn add(statements: &mut [PlannedStatement], to_innodb: &[usize], situation: &Situation<'_>) {
-    // By the name that a table has after the statements so far: the statement, and the table's size.
+    // The tables to compare, by their current names, each with the statement that calls for it and the table's size.
     let mut wanted: BTreeMap<TableName, (usize, Option<u64>)> = BTreeMap::new();
     for (at, statement) in statements.iter().enumerate().filter(|(_, statement)| statement.touches_cluster()) {
         let names = &statement.effect.names;
@@ -37,7 +37,7 @@ pub(super) fn add(statements: &mut [PlannedStatement], to_innodb: &[usize], situ
         } else if statement.clauses().any(|clause| clause == "rename_table")
             && let Some((first, _)) = names.iter().find_map(|table| wanted.get(table).copied())
         {
-            // Any of the names may be its new one. The run passes over those that no table has.
+            // After a rename, any of the names may be the new one. The run skips those that do not exist.
             for table in names {
                 wanted.entry(table.clone()).or_insert((first, Some(0)));
             }
@@ -55,8 +55,7 @@ pub(super) fn add(statements: &mut [PlannedStatement], to_innodb: &[usize], situ
     }
 }
 
-/// Whether a statement leaves a table InnoDB that has another engine today. The plan compares such a table, but until the
-/// statement has run each write stays on its node.
+/// Whether a statement converts a table to InnoDB. Its rows need comparing, because until then each write stays on its node.
 pub(super) fn makes_innodb(analysis: &Analysis, situation: &Situation<'_>) -> bool {
     let today = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table)?.engine.as_deref());
     today.is_some_and(|engine| !engine.eq_ignore_ascii_case("InnoDB"))

@@ -7,9 +7,10 @@ use super::{AfterDrainTimeout, Plan, Writer};
 /// How a load balancer chooses the one node that takes writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failover {
-    /// The node that gets them now.
+    /// The node that takes the writes now.
     pub active: String,
-    /// The nodes in the order in which it prefers them, each with its sessions. Empty where it takes care of the way back itself.
+    /// The nodes in the balancer's order of preference, each with its session count. Empty where the balancer fails back by
+    /// itself.
     pub ranking: Vec<(String, u64)>,
 }
 
@@ -36,11 +37,11 @@ pub(crate) fn roll_order(nodes: &[NodeObservation], writer: Option<&Writer>) -> 
     order.into_iter().map(|node| node.node.clone()).collect()
 }
 
-/// What solves it when pooled connections do not leave a node.
+/// The advice for pooled connections that do not leave a drained node.
 pub(crate) const MOVE_POOLS: &str =
     "Set move_pools = true under [policy]: a drain then closes each connection between two transactions.";
 
-/// What a roll means for the clients of the one writer. `busy` names its connections that are in use and stay.
+/// The finding that says how RSU moves the single writer's clients. `busy` names its connections that are in use and stay.
 pub(crate) fn moves(plan: &Plan, busy: Option<&str>) -> Option<Finding> {
     let (node, policy) = (&plan.writer.as_ref().filter(|writer| writer.pinned)?.node, &plan.policy);
     let finding = |verdict, saw: String, advice| Finding {
@@ -69,7 +70,7 @@ pub(crate) fn moves(plan: &Plan, busy: Option<&str>) -> Option<Finding> {
     })
 }
 
-/// A node has clients that no configured balancer counts. `write`: they are at work, and the node has no others.
+/// The finding for clients that bypass every configured balancer. `write`: they are active, and the node has no other clients.
 pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
     let verdict = if write && !plan.accepts(NO_BALANCER) { Verdict::Failed } else { Verdict::Warned };
     let saw = format!(

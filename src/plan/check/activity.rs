@@ -1,4 +1,4 @@
-//! Transactions on the tables concerned: TOI ends them with an error, RSU waits for them.
+//! Warns of long transactions on the plan's tables: TOI aborts them with an error, and RSU waits for them.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes};
 
@@ -9,7 +9,7 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// From this age on a transaction is worth a word. Seconds.
+/// The age in seconds from which a transaction is reported.
 const LONG: u64 = 10;
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
@@ -21,9 +21,9 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             let active = one.transaction_seconds.is_some() || one.command != "Sleep";
             let uses = match (&one.tables, &one.statement) {
                 (Some(tables), _) => tables.iter().any(|table| input.concerns(table)).then_some("a table concerned"),
-                // Without the metadata locks the statement's text is all there is; a name in it is a reason to warn.
+                // Without `metadata_lock_info` only the statement's text is known, so warn if it names one of the tables.
                 (None, Some(statement)) if input.is_named_in(statement) => Some("a table concerned"),
-                // What a transaction has touched before its last statement shows nowhere.
+                // The tables that a transaction used before its current statement are not visible.
                 (None, _) => one.transaction_seconds.map(|_| "tables that could not be seen"),
             };
             if let Some(what) = uses.filter(|_| age >= LONG && active) {

@@ -1,4 +1,4 @@
-//! A rolled statement gets one GTID in the binary logs of all nodes. Backups and replicas rest on that.
+//! Checks that a statement in RSU gets the same GTID in every node's binary log. Backups and replicas depend on that.
 
 use super::privileges::may;
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Stage, Verdict};
@@ -12,10 +12,10 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// Accepting this code lets a roll keep its statements out of the binary logs, where it may not choose their GTIDs.
+/// The `--accept` code for leaving RSU statements out of the binary logs, where the run cannot set their GTIDs.
 pub(crate) const NOT_IN_BINLOG: &str = "not-in-binlog";
 
-/// Why a node would not log a rolled statement, and what helps.
+/// Why a node could not log an RSU statement: the verdict, the cause and the remedy.
 fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
     let account = &facts.account;
     if facts.has_mode("DISALLOW_LOCAL_GTID") {
@@ -30,7 +30,7 @@ fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let logging = || input.seen().filter(|(_, facts)| input.rolls() && facts.is_on("log_bin"));
     if let Some((verdict, why, remedy)) = logging().find_map(|(_, facts)| obstacle(facts)) {
-        // Whoever only plans may have another account than the run.
+        // A missing privilege only warns while planning, because the run may use another account.
         let may_go_on = input.plan.accepts(NOT_IN_BINLOG) || verdict == Verdict::Unseen && notes.stage == Stage::Plan;
         notes.add(
             if may_go_on { Verdict::Warned } else { verdict },

@@ -37,7 +37,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
         if facts.lock_holders.is_err() {
             signs(input, name, facts, notes);
-            // In this mode a backup stage does not desync the node, and that was its only sign.
+            // With BF_ABORT_MARIABACKUP a backup does not desync the node, which is its only sign without `metadata_lock_info`.
             if facts.has_mode("BF_ABORT_MARIABACKUP") {
                 notes.unseen(
                     name,
@@ -53,7 +53,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     half_seen(asked(), notes);
 }
 
-/// Where lock holders are not visible, the sessions that wait for them still are.
+/// Looks for indirect signs of a lock whose holder is not visible: sessions that wait for it, and tables that are always in use.
 fn signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
     let names_one = |one: &&Activity| one.statement.as_ref().is_some_and(|statement| input.is_named_in(statement));
     for one in facts.activity.iter().flatten().filter(names_one) {
@@ -76,7 +76,7 @@ fn signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Note
     }
 }
 
-/// What could not be seen is said, although nothing speaks against the run.
+/// Reports the nodes on which some lock holders are not visible. This does not block the run.
 fn half_seen<'a>(asked: impl Iterator<Item = (&'a str, &'a NodeFacts)>, notes: &mut Notes<'_>) {
     let half = |(name, facts): (&'a str, &'a NodeFacts)| {
         facts.blockers.as_ref().ok()?;

@@ -1,4 +1,4 @@
-//! A node applies nothing during its turn. What the others write meanwhile needs room, and time to be applied.
+//! A node applies no write sets while it runs a statement in RSU. Checks that it has the disk to queue them, and can catch up.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::estimate::catch_up::WriteLoad;
@@ -12,15 +12,15 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// The code that accepts a roll whose nodes may not catch up.
+/// The `--accept` code for RSU under a write load from which nodes may not catch up.
 const SLOW_CATCH_UP: &str = "slow-catch-up";
 
-/// Seconds of a turn below which a burst of writes is as likely as a lasting load.
+/// A node's time in RSU, in seconds, below which this check is skipped: the sampled load may just be a burst.
 const LONG_TURN: f64 = 30.0;
-/// Seconds of catching up that are worth a word.
+/// The catch-up time, in seconds, from which a warning is given.
 const NOTICEABLE: f64 = 5.0;
 
-/// Seconds for which a node applies nothing in the plan's longest turn, where that is long.
+/// The longest time in seconds for which one RSU pass keeps a node from applying write sets; `None` below [`LONG_TURN`].
 pub(crate) fn long_turn(plan: &Plan) -> Option<f64> {
     let rolls = (0..plan.passes.len()).filter(|pass| plan.passes[*pass].method == Method::Rsu);
     let turn = |pass| plan.statements_of(pass).iter().filter_map(|one| one.estimate.node_seconds).sum::<f64>();

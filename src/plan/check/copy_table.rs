@@ -1,4 +1,4 @@
-//! A table that is copied: nothing else hangs on it that the copy would not have, and nothing of an earlier copy is left.
+//! Checks that a table for pt-osc has no triggers or child tables that the copy would lose, and no leftovers of an earlier copy.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{TableFacts, TableName};

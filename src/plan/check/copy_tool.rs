@@ -10,7 +10,7 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// The release whose behaviour is known: what it leaves behind, and in which order it works.
+/// The release of pt-online-schema-change whose behaviour is known: its order of work, and what it leaves behind.
 const KNOWN: &str = "3.2.1";
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {

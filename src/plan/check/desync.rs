@@ -1,4 +1,4 @@
-//! Nobody else holds a node desynced: another operator, a backup, a dead run.
+//! Checks that no node is desynced by another operator, a backup or a dead run.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

@@ -1,4 +1,4 @@
-//! A rebuild or a copy writes the table once more, and the receive queue of a node in RSU spills to disk.
+//! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::ddl::Algorithm;
@@ -11,10 +11,10 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// Bytes that a serving node has: InnoDB itself writes more in minutes.
+/// A need below this many bytes gets no warning where free space is unknown: InnoDB itself writes more within minutes.
 const LITTLE: u64 = 100_000_000;
 
-/// Bytes that the statements may need.
+/// The free disk space, in bytes, that the plan may need on a node.
 pub(super) fn needed(plan: &Plan) -> u64 {
     // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.

@@ -1,4 +1,4 @@
-//! The cluster is not struggling already: queues are short and flow control is quiet.
+//! Checks that the cluster is not already overloaded: queues are short and flow control is quiet.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 use crate::plan::facts::{NodeFacts, NodeObservation};
@@ -47,8 +47,8 @@ fn is_behind(facts: &NodeFacts) -> bool {
     facts.recv_queue > 0 && facts.recv_queue_room().is_some_and(|room| room < facts.recv_queue)
 }
 
-/// Whether the check would fail on these facts. In a short sample one pause of some milliseconds is enough for that, so
-/// they are to be taken again over a longer one before anybody is refused.
+/// Whether the flow control check would fail on these facts. One pause of a few milliseconds can fail a short sample, so the
+/// caller samples again for longer before it refuses.
 pub(crate) fn is_strained(nodes: &[NodeObservation]) -> bool {
     nodes.iter().filter_map(|node| node.facts.as_ref().ok()).any(|facts| is_paused(facts) || is_behind(facts))
 }

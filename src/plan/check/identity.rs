@@ -1,4 +1,4 @@
-//! All nodes are members of one and the same cluster, and no node is configured twice.
+//! Checks that all nodes are members of the same cluster, and that no node is configured twice.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

@@ -1,5 +1,4 @@
-//! The configuration names every member: an unlisted node would keep the old schema in a roll, and nothing
-//! would compare it.
+//! Checks that the configuration names every member. An unlisted node would keep the old schema in RSU, and never be compared.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

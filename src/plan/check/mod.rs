@@ -1,7 +1,7 @@
-//! What must hold before a plan may run: named checks, one file each.
+//! The preflight: named checks that must pass before a plan may run, one file each.
 //!
-//! A check looks at values only. It says what it saw and what to do; a check that could not see what it needs has not
-//! passed. `docs/checks.md` lists them.
+//! A check reads only facts that were collected before. It says what it saw and what to do. A check that could not see what it
+//! needs has not passed. `docs/checks.md` lists them.
 
 mod activity;
 mod balancer;
@@ -47,36 +47,32 @@ use super::{Method, Plan, TableCopy};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// While planning on a live cluster, by whoever wants to know.
+    /// While planning on a live cluster, without running the plan.
     Plan,
     /// While planning what is about to run, before the first change.
     BeforeRun,
-    /// While it runs, before each node is taken out of service.
+    /// During the run, before each node is taken out of service.
     BeforeNode,
 }
 
-/// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// It holds.
     Passed,
-    /// Nothing speaks against it. This installation does not show everything.
+    /// No problem was found, but this installation does not show everything.
     Limited,
-    /// It holds, but a person should know.
+    /// The check passed, with a warning.
     Warned,
-    /// It does not hold (exit 3).
+    /// The check failed (exit 3).
     Failed,
-    /// It could not be seen, and so it has not passed (exit 4).
+    /// The facts could not be read, so the check has not passed (exit 4).
     Unseen,
 }
 
-/// What a check says.
+/// One result of a preflight check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The check's name.
     pub check: String,
-    /// How it ended.
     pub verdict: Verdict,
     /// The node concerned, where it is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,18 +85,18 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// What a check says of no node in particular.
+    /// A finding that concerns no particular node.
     pub(crate) fn new(check: &str, verdict: Verdict, saw: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { check: check.to_owned(), verdict, node: None, saw: saw.into(), advice: advice.into() }
     }
 }
 
-/// What the checks of the cluster itself look at, whatever is planned.
+/// The input of the checks that concern the cluster alone and need no plan.
 #[derive(Clone, Copy, Debug)]
 struct Nodes<'a> {
     /// What every configured node said.
     all: &'a [NodeObservation],
-    /// The node that may be in any state, or away.
+    /// A node that the checks skip: it may be in any state, or down.
     apart: Option<&'a str>,
 }
 
@@ -120,13 +116,12 @@ impl<'a> Nodes<'a> {
 pub struct CheckInput<'a> {
     /// What every configured node said.
     pub nodes: &'a [NodeObservation],
-    /// The plan that is about to run.
     pub plan: &'a Plan,
     /// How many load balancers are configured.
     pub balancers: usize,
     /// The tables that the plan concerns.
     pub tables: &'a [TableName],
-    /// The node that is about to leave, at [`Stage::BeforeNode`].
+    /// The node that is about to be taken out of service, at [`Stage::BeforeNode`].
     pub leaving: Option<&'a str>,
     /// What is known for a plan that copies tables; `None` if not checked.
     pub copying: Option<&'a CopyFacts>,
@@ -138,19 +133,19 @@ impl<'a> CheckInput<'a> {
         seen_nodes(self.nodes)
     }
 
-    /// Whether any node is to leave.
+    /// Whether any node will be taken out of service for RSU.
     fn rolls(&self) -> bool {
         self.leaving.is_some() || self.plan.statements.iter().any(|statement| statement.method == Method::Rsu)
     }
 
-    /// Whether any statement runs in TOI, be it a part of another method.
+    /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.
     fn isolates(&self) -> bool {
         self.plan.statements.iter().any(|statement| {
             (statement.method == Method::Toi || statement.method.swaps()) && statement.touches_cluster()
         })
     }
 
-    /// What the plan has the copying tool do.
+    /// The table copies that pt-online-schema-change is to make.
     fn copies(&self) -> impl Iterator<Item = &'a TableCopy> {
         self.plan.statements.iter().filter(|it| it.method == Method::PtOsc).filter_map(|it| it.copy.as_ref())
     }
@@ -165,7 +160,7 @@ impl<'a> CheckInput<'a> {
     }
 }
 
-/// Collects what one check says.
+/// Collects the findings of one check.
 #[derive(Debug)]
 struct Notes<'a> {
     check: &'static str,
@@ -189,7 +184,7 @@ impl Notes<'_> {
         self.add(Verdict::Warned, Some(node), saw, advice);
     }
 
-    /// What several nodes do not show for one reason is reported once.
+    /// Reports that `what` could not be read, with one finding for all nodes that share a cause.
     fn hidden<'a>(&mut self, what: &str, nodes: impl Iterator<Item = (&'a str, &'a Unseen)>) {
         let mut reasons: Vec<(&Unseen, Vec<&str>)> = Vec::new();
         for (node, why) in nodes {
@@ -210,27 +205,26 @@ impl Notes<'_> {
     }
 }
 
-/// One check.
+/// A preflight check, and the stages at which it runs.
 struct Check {
     name: &'static str,
-    /// What it says when it holds.
+    /// The message for a check that passes.
     holds: &'static str,
     stages: &'static [Stage],
     inspect: Inspect,
 }
 
-/// What a check looks at.
 enum Inspect {
-    /// The nodes alone.
+    /// The check needs only the facts of the nodes.
     Nodes(fn(&Nodes<'_>, &mut Notes<'_>)),
-    /// The plan as well.
+    /// The check also needs the plan.
     Plan(fn(&CheckInput<'_>, &mut Notes<'_>)),
 }
 
 const ALWAYS: &[Stage] = &[Stage::Plan, Stage::BeforeRun, Stage::BeforeNode];
 const AHEAD: &[Stage] = &[Stage::Plan, Stage::BeforeRun];
 
-/// In the order in which they are reported; what makes the others moot comes first.
+/// All checks, in the order of the report. Those whose failure makes the others moot come first.
 const CHECKS: &[Check] = &[
     reachable::CHECK,
     identity::CHECK,
@@ -275,7 +269,8 @@ pub fn run(stage: Stage, input: &CheckInput<'_>) -> Vec<Finding> {
     findings
 }
 
-/// What is wrong with the cluster, whatever is to be done with it. A node named in `apart` may be in any state, or away.
+/// The failed health checks of the cluster, independent of any plan. The node `apart` is skipped: it may be in any state, or
+/// down.
 pub fn faults(nodes: &[NodeObservation], apart: Option<&str>) -> Vec<Finding> {
     let checks = [reachable::CHECK, identity::CHECK, primary::CHECK, membership::CHECK, synced::CHECK, desync::CHECK];
     look_at(&checks, Nodes { all: nodes, apart })
@@ -304,12 +299,12 @@ fn look_at(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
     findings
 }
 
-/// What was seen, as one text.
+/// Joins what the findings saw into one text.
 pub(crate) fn sentences(findings: &[Finding]) -> String {
     findings.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether what a check found may come right by itself, so that a run that is under way waits for it.
+/// Whether a finding may be transient, so that a run in progress waits instead of stopping.
 pub(crate) fn may_pass(finding: &Finding) -> bool {
     const PASSING: &[&str] = &[
         reachable::CHECK.name,
@@ -322,7 +317,6 @@ pub(crate) fn may_pass(finding: &Finding) -> bool {
     PASSING.contains(&finding.check.as_str())
 }
 
-/// The worst verdict among the findings.
 pub fn worst(findings: &[Finding]) -> Verdict {
     findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Passed)
 }

@@ -1,4 +1,4 @@
-//! GLOBAL wsrep_OSU_method is TOI everywhere: left at RSU, every DDL of every new session stays on one node.
+//! Checks that GLOBAL wsrep_OSU_method is TOI everywhere. If left at RSU, the DDL of every new session stays on one node.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

@@ -1,4 +1,4 @@
-//! Pools keep idle connections. A drain closes them, or waits for them in vain: a person should know which ones before the run.
+//! Warns of idle pool connections that a drain would close, or would wait for in vain.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Every node is in the primary component and takes queries.
+//! Checks that every node is in the primary component and accepts queries.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

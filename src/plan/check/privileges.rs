@@ -1,5 +1,5 @@
-//! The account may do what the plan needs, before anything is touched: the statements themselves, and what a roll, a copy
-//! or the policy does besides.
+//! Checks, before anything is changed, that the account has the privileges for the statements, and for what RSU, a copy or the
+//! policy does besides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,20 +18,20 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// What SUPER held before 11.0 (MDEV-29668), and what has had names of its own since 10.5.2 (`privilege.h`).
+/// Privileges that SUPER included before 11.0 (MDEV-29668). They have had their own names since 10.5.2 (`privilege.h`).
 const ONCE_SUPER: &[&str] =
     &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "FEDERATED ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
 /// Lets an account write on a node with `read_only`. SUPER held it before 10.11.
 const READ_ONLY_ADMIN: &str = "READ_ONLY ADMIN";
 
-/// Whether the account that asked can write on a node.
+/// Whether the tool's account can write on a node, given `read_only`.
 pub(crate) fn may_write(facts: &NodeFacts) -> bool {
     !facts.is_on("read_only") || may(facts, READ_ONLY_ADMIN, &Level::Everything)
 }
 
-/// What is missing on one level: the privileges, the nodes, and why they are needed. They are reported together: a table that is not
-/// there yet takes INSERT only together with CREATE.
+/// The privileges that are missing on one level, the nodes, and why they are needed. They are reported in one GRANT, because
+/// INSERT on a table that does not exist yet can only be granted together with CREATE.
 #[derive(Default)]
 struct Lack<'a> {
     privileges: Vec<&'a str>,
@@ -39,7 +39,7 @@ struct Lack<'a> {
     why: Vec<&'static str>,
 }
 
-/// What was found, by level and account.
+/// The missing privileges by level and account, and the statements whose needs are unknown.
 #[derive(Default)]
 struct MissingGrants<'a> {
     missing: BTreeMap<(Level, &'a str), Lack<'a>>,
@@ -148,7 +148,7 @@ impl<'a> MissingGrants<'a> {
     }
 }
 
-/// Keeps each once.
+/// Appends `item` unless the list has it.
 fn add<'a>(list: &mut Vec<&'a str>, item: &'a str) {
     if !list.contains(&item) {
         list.push(item);
@@ -164,7 +164,7 @@ pub(super) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
     was_super && facts.may("SUPER") == Some(true) || facts.may_on(privilege, on)
 }
 
-/// What the account lacks of a need of its own, with where it lacks it.
+/// The missing privilege as `PRIVILEGE ON level`, if the account does not meet `need`. DEFINER needs are ignored.
 pub(crate) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
     let needed = match need.when {
         When::Always => true,
@@ -176,7 +176,7 @@ pub(crate) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
     Some(format!("{} ON {}{}", right.privilege, right.on, reason(&need.when).trim_end_matches('.')))
 }
 
-/// What the run does on a node besides its statements, and why.
+/// The global privileges that the run needs on a node beyond those of its statements, each with the reason.
 fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
     let mut rights = Vec::new();
     if input.rolls() {
@@ -205,7 +205,7 @@ fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &
     rights
 }
 
-/// What the copying tool does: it fills a second table, which has no name yet, beside the first, and the run swaps them.
+/// The privileges for pt-osc. Most are on the whole database, because the new table has no name yet.
 fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
     let beside = ["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "SELECT"]
         .map(|privilege| (privilege, Level::Database(copy.database.clone())));
@@ -214,9 +214,9 @@ fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
     rights
 }
 
-/// Whether something is needed on a node.
+/// Whether a conditional privilege need applies on this node.
 fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
-    // Only the node that a client is connected to asks; in TOI that is the writer.
+    // Only the node that receives the statement checks privileges; in TOI that is the writer.
     let asks = statement.method == Method::Rsu || input.plan.first_to_get_it().is_none_or(|first| first == node);
     let logs = || facts.global("log_bin").is_none_or(|value| ["ON", "1"].contains(&value));
     match when {
@@ -227,7 +227,7 @@ fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, s
     }
 }
 
-/// Whether those who may make triggers and functions need SUPER; a setting that was not read is taken at its worst.
+/// Whether creating triggers and functions needs SUPER. An unread `log_bin_trust_function_creators` counts as OFF.
 fn untrusted(facts: &NodeFacts) -> bool {
     facts.global("log_bin_trust_function_creators").is_none_or(|value| ["OFF", "0"].contains(&value))
 }

@@ -1,4 +1,4 @@
-//! A roll takes one node out of rotation; if another one dies meanwhile, the rest must still be a majority by weight.
+//! Checks quorum for RSU: if the node that is out of rotation crashed, the others must still be a majority by weight.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 use crate::plan::stays_primary;
@@ -34,7 +34,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                  stop."
             );
             let advice = "Add a node or an arbitrator (garbd), or lower pc.weight of that node.";
-            // A user who gives up a node in the middle of a run wants the others to have one schema again.
+            // Only warn once the user has given up a node in mid-run: the remaining nodes must still get back to one schema.
             if input.plan.without.is_empty() {
                 notes.fail(name, saw, advice);
             } else {

@@ -1,4 +1,4 @@
-//! Every configured node answers: a node that cannot be seen cannot be shown to agree with the others.
+//! Checks that every configured node answers. An unreachable node cannot be shown to agree with the others.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

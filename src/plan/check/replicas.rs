@@ -1,4 +1,4 @@
-//! Replicas that read a node's binary log get a rolled statement when their node has its turn.
+//! Warns of asynchronous replicas: each gets an RSU statement only when the node that it reads from runs it.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes};
 
@@ -41,7 +41,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
 }
 
-/// A copy writes every row once more, and the tool waits for the cluster only.
+/// Warns that replicas may lag during pt-osc: it writes every row again, and throttles only on the cluster.
 fn copied(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in input.seen() {
         for replica in facts.replicas.iter().flatten() {

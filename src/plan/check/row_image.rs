@@ -1,4 +1,4 @@
-//! Rows cross between old and new schema only as whole rows: smaller row images make the rules of compatibility void.
+//! Checks for full row images. The rules for replicating between the old and the new schema hold only for whole rows.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 

@@ -1,5 +1,5 @@
-//! Clients' writes have a node at any time. One that refuses clients, or that writes without replicating, is in somebody's hands.
-//! `read_only` on standbys is normal.
+//! Checks that clients always have a node to write to. A node that refuses clients, or does not replicate its writes, is being
+//! worked on by somebody else. `read_only` on standbys is normal.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
 
@@ -10,14 +10,14 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// Globals, what they must be, and what it means when they are not.
+/// Each rule has a global variable, its allowed values, and the consequence of any other value.
 const RULES: &[(&str, &[&str], &str)] = &[
     ("wsrep_on", &["ON", "1"], "what is written there stays there"),
     ("wsrep_reject_queries", &["NONE"], "it refuses clients"),
     ("innodb_read_only", &["OFF", "0"], "it refuses writes"),
 ];
 
-/// Accepting this code lets a roll switch `read_only` off on one standby, while the writer has its turn.
+/// The `--accept` code for switching `read_only` off on one standby while the writer is out of rotation.
 const READ_ONLY_LIFTED: &str = "read-only-lifted";
 
 fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {

@@ -12,7 +12,7 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// Must be equal, because they change which algorithm is taken or what comes out of a statement.
+/// The globals that must be equal on all nodes, because they change a statement's algorithm or result.
 const EQUAL: &[&str] = &[
     "alter_algorithm",
     "binlog_format",

@@ -1,4 +1,4 @@
-//! Every node is Synced; the one that is about to leave as well.
+//! Checks that every node is Synced, including the one that is about to be drained.
 
 use super::{ALWAYS, Check, Inspect, Nodes, Notes};
 

@@ -219,7 +219,7 @@ fn a_copy_needs_its_tool_and_a_table_on_which_nothing_hangs() {
     }
 }
 
-/// What those checks of a stage say that are not content, with node n2 broken as wanted; `name: saw advice` each.
+/// The findings of a stage other than passes, each as `name: saw advice`, after `break_it` has changed node n2.
 fn said(stage: Stage, leaving: Option<&str>, plan: &Plan, break_it: impl Fn(&mut NodeFacts)) -> Vec<(Verdict, String)> {
     let mut nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
     break_it(nodes[1].facts.as_mut().unwrap());

@@ -1,4 +1,4 @@
-//! All nodes run the same server, provider and protocol: a mixed cluster is in the middle of an upgrade.
+//! Checks that all nodes run the same server, provider and protocol. A mixed cluster is in the middle of an upgrade.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
 

@@ -20,27 +20,28 @@ use work::{Job, WorkKind};
 /// (measured on 10.11.19).
 const EVERYWHERE: f64 = 0.006;
 
-/// What one more tablespace file costs, as a part of the fixed cost: a definition changed, keys built, a table rebuilt, one
-/// copied. Measured on tables of 100 and 400 partitions: 0.1 to 0.5, 0.8, 2.8 and 3.2 ms, where a statement on a table of one
-/// file had 4 ms for its definition and 7 ms for its work.
+/// The cost of one more tablespace file, as a fraction of the fixed cost, for: metadata only, index build, rebuild, copy.
+/// Measured on tables of 100 and 400 partitions: 0.1 to 0.5, 0.8, 2.8 and 3.2 ms, where a statement on a table of one file took 4
+/// ms for its definition and 7 ms for its work.
 const ONE_MORE_FILE: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
 
 /// What one more table costs that is removed, as a part of the fixed cost. DROP DATABASE with 300 small tables took 2.4 s,
 /// three servers on one busy machine.
 const ONE_MORE_TABLE: f64 = 0.6;
 
-/// By how much more expensive work is on rows that are not in memory: measured on tables of two and eight times the buffer pool,
-/// three servers on one disk (docs/dev/planner.md). Keys are read once and sorted in files.
+/// The extra cost of rows outside the buffer pool, as a multiple of the normal cost, for: index build, rebuild, copy. Measured on
+/// tables of two and eight times the buffer pool, three servers on one disk (docs/dev/planner.md). Keys are read once and sorted
+/// in files.
 const OUT_OF_MEMORY: [f64; 3] = [2.4, 1.8, 1.8];
 
 /// Seconds for an entry that a copy puts into a page of a key that is not in memory: it is read, and written back soon. On a
 /// table of 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/dev/planner.md).
 const MISSED_PAGE: f64 = 25e-6;
 
-/// The part of the buffer pool that stays with the keys while rows are copied through it.
+/// The fraction of the buffer pool that holds index pages while a copy streams rows through it.
 const FOR_KEYS: f64 = 0.5;
 
-/// Bytes of a key's entry beside its columns, and how full a page is in which entries came at random.
+/// The overhead of an index entry in bytes, and the fill factor of a page that gets random inserts.
 const ENTRY: (f64, f64) = (15.0, 0.75);
 
 /// Seconds for a byte of a file that is removed: the file system gives its blocks back, and InnoDB its pages. Measured on
@@ -50,35 +51,33 @@ const REMOVAL: f64 = 0.5e-9;
 /// Bytes of a tablespace file that may hold nothing yet: InnoDB makes room in steps of some MB.
 const SLACK: u64 = 8_000_000;
 
-/// By how much a file is larger than the statistics say before they are taken for old: a dropped index and an interrupted
-/// change leave room in a file, and InnoDB recounts when a tenth of the rows have changed.
+/// Statistics count as stale when the file is this many times larger than they say. Some excess is normal: a dropped index or an
+/// interrupted change leaves free space, and InnoDB recounts only when a tenth of the rows have changed.
 const OLD: f64 = 2.5;
 
-/// Bytes of a row, keys included, where statistics are so old that they count hardly any.
+/// The assumed bytes of a row, keys included, where stale statistics count hardly any rows.
 const LONG_ROW: f64 = 400.0;
 
 /// Bytes of a row above which much of it may be stored off its page, where building a key does not read it.
 const LONGEST_USUAL_ROW: f64 = 2000.0;
 
-/// Bytes of the shortest row in InnoDB: a header of 5, the transaction, the roll pointer, and a key of one byte. InnoDB counts
-/// rows as they come and go (`stat_n_rows`) but pages only now and then, at most each ten seconds: after a load, rows that
-/// seem to be shorter than this are today's, and their bytes are those of a table that was nearly empty.
+/// The bytes of InnoDB's shortest row: a header of 5, the transaction id, the roll pointer, and a key of one byte. InnoDB keeps
+/// the row count current (`stat_n_rows`), but recounts pages at most every ten seconds. So where rows seem shorter than this
+/// after a load, the row count is right and the byte count is stale.
 const SHORTEST_ROW: f64 = 19.0;
 
-/// How much there is of a table, on the node where there is most.
+/// The size of a table, on the node where it is largest.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Amount {
-    /// Rows.
     pub rows: f64,
-    /// Bytes of them, without secondary keys.
+    /// Bytes of the rows, without secondary keys.
     pub data: f64,
-    /// Bytes of everything.
+    /// Bytes of rows and all keys.
     pub bytes: f64,
 }
 
 impl Amount {
-    /// What is there of a table; `None` when nothing shows it. Where the file is much larger than the statistics say, they
-    /// are old, and the file counts.
+    /// A table's size from its statistics, or from its file where they are stale; `None` without statistics.
     pub fn of(facts: &TableFacts) -> Option<Self> {
         let data = as_f64(facts.data_bytes?);
         let all = data + as_f64(facts.index_bytes.unwrap_or(0));
@@ -99,19 +98,19 @@ impl Amount {
         filled(facts) > OLD * as_f64(facts.data_bytes.unwrap_or(0) + facts.index_bytes.unwrap_or(0))
     }
 
-    /// Rows and bytes, where it is not known which of the bytes are keys.
+    /// A size from rows and total bytes, where the share of the keys is unknown.
     pub fn new(rows: u64, bytes: u64) -> Self {
         Self { rows: as_f64(rows), data: as_f64(bytes), bytes: as_f64(bytes) }
     }
 
-    /// Two tables together.
+    /// The sum of two sizes.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { rows: self.rows + other.rows, data: self.data + other.data, bytes: self.bytes + other.bytes }
     }
 }
 
-/// Bytes of a table's files that may hold something.
+/// The bytes of a table's files, less the space that InnoDB allocates ahead.
 fn filled(facts: &TableFacts) -> f64 {
     as_f64(facts.file_bytes.unwrap_or(0).saturating_sub(SLACK * facts.partitions.max(1)))
 }
@@ -126,19 +125,19 @@ impl Job {
         Some(always + self.bare(amount?, memory, rates) * rates.factor(self.work))
     }
 
-    /// Whether its time is mostly for rows of usual length in memory. The costs of FULLTEXT keys, of the disk and of long values
-    /// are upper bounds: a FULLTEXT key on repeated words took a thirtieth of its estimate (10.11.19).
+    /// Whether the estimate is mostly for ordinary rows in memory. The costs of FULLTEXT keys, disk reads and long values are
+    /// only upper bounds: a FULLTEXT key on repeated words took a thirtieth of its estimate (10.11.19).
     pub(super) fn is_typical(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> bool {
         let plain = Self { text_share: 0.0, ..*self }.warm(amount, rates);
         self.bare(amount, memory, rates) <= 1.5 * plain && amount.data <= amount.rows * LONGEST_USUAL_ROW
     }
 
-    /// Seconds for the rows, before past runs correct them.
+    /// The seconds for the work on rows, before the correction from past runs.
     fn bare(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> f64 {
         self.warm(amount, rates) * self.cold(amount, memory) + self.missed(amount, memory)
     }
 
-    /// Seconds that it costs however few rows there are.
+    /// The job's fixed cost in seconds, whatever the number of rows.
     pub(crate) fn overhead(&self, costs: &Costs) -> f64 {
         let (once, more) = match self.work {
             WorkKind::Nothing => (costs.brief, ONE_MORE_FILE[0]),
@@ -151,7 +150,7 @@ impl Job {
         EVERYWHERE + once * (1.0 + more)
     }
 
-    /// Seconds while everything is in memory.
+    /// The seconds for the work on rows if the whole table is in the buffer pool.
     fn warm(&self, amount: Amount, rates: &Rates) -> f64 {
         let Amount { rows, data, .. } = amount;
         let costs = rates.costs;
@@ -165,7 +164,7 @@ impl Job {
         }
     }
 
-    /// Seconds for the pages of keys that a copy fills at random and that memory does not hold.
+    /// The seconds that a copy loses on random inserts into index pages outside the buffer pool.
     fn missed(&self, amount: Amount, memory: Option<f64>) -> f64 {
         let (WorkKind::Copy, Some(memory)) = (self.work, memory) else { return 0.0 };
         let entries = amount.rows * f64::from(self.keys);
@@ -174,7 +173,7 @@ impl Job {
         entries * outside * MISSED_PAGE
     }
 
-    /// How much more expensive it is because not all of the table is in memory.
+    /// The factor by which the job slows down because the table does not fit the buffer pool.
     fn cold(&self, amount: Amount, memory: Option<f64>) -> f64 {
         let Some(memory) = memory else { return 1.0 };
         let outside = if amount.bytes > 0.0 { (1.0 - memory / amount.bytes).clamp(0.0, 1.0) } else { 0.0 };

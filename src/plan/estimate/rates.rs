@@ -27,7 +27,7 @@ impl RateSource {
         }
     }
 
-    /// In words, after an estimate.
+    /// The source in words, to be printed after an estimate.
     pub const fn words(self) -> &'static str {
         match self {
             Self::History => "from this cluster's own runs",
@@ -37,23 +37,21 @@ impl RateSource {
     }
 }
 
-/// What something costs that is done with every row.
+/// The cost of an operation on rows, in seconds per row plus seconds per byte.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cost {
-    /// Seconds for a row, however long.
     pub row: f64,
-    /// Seconds for a byte of it.
     pub byte: f64,
 }
 
 impl Cost {
-    /// Seconds for rows with so many bytes in all.
+    /// The seconds for `rows` rows of `bytes` bytes in all.
     pub fn of(self, rows: f64, bytes: f64) -> f64 {
         self.row * rows + self.byte * bytes
     }
 
-    /// The cost that two measurements on tables of different shape agree on, never negative. Each holds the rows, the
-    /// bytes and the seconds.
+    /// Solves for the cost per row and per byte, never negative, from two measurements `(rows, bytes, seconds)` on tables of
+    /// different shape.
     fn fit(one: (f64, f64, f64), other: (f64, f64, f64)) -> Self {
         let determinant = one.0 * other.1 - other.0 * one.1;
         let row = (one.2 * other.1 - other.2 * one.1) / determinant;
@@ -61,7 +59,7 @@ impl Cost {
         if row.is_finite() && byte.is_finite() && row >= 0.0 && byte >= 0.0 {
             return Self { row, byte };
         }
-        // Noise: all of it is put on what the more expensive of the two says.
+        // Noise gave a negative cost. Put all time on either rows or bytes, at the slower measurement's rate.
         if row < byte {
             Self { row: 0.0, byte: (one.2 / one.1).max(other.2 / other.1) }
         } else {
@@ -83,7 +81,7 @@ pub struct Costs {
     pub copy_key: f64,
     /// A rebuild inside InnoDB, without secondary keys.
     pub rebuild: Cost,
-    /// Entries that are sorted into a new key, and their bytes.
+    /// The cost of sorting entries into a new key.
     pub key: Cost,
     /// Seconds for a byte of the rows that are read to build keys.
     pub scan: f64,
@@ -110,7 +108,6 @@ impl Default for Costs {
 /// One measured statement of a calibration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Timing {
-    /// Rows of the table.
     pub rows: u64,
     /// Bytes of the rows, without secondary keys.
     pub bytes: u64,
@@ -121,15 +118,15 @@ pub struct Timing {
 /// What a calibration times, on a table with short rows and on one with long rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Timings {
-    /// A column that is added to the definition only.
+    /// An instant ADD COLUMN.
     pub brief: Timing,
     /// A rebuild of a table with hardly a row.
     pub empty: Timing,
-    /// A copy: short rows, long rows; no secondary key.
+    /// ALGORITHM=COPY without secondary keys, on short rows and on long rows.
     pub copy: [Timing; 2],
-    /// A rebuild of the same.
+    /// An in-place rebuild, on short rows and on long rows.
     pub rebuild: [Timing; 2],
-    /// A key on an integer.
+    /// Building a key on an integer, on short rows and on long rows.
     pub key: [Timing; 2],
     /// A key on a text of [`Timings::TEXT`] bytes, short rows.
     pub text_key: Timing,
@@ -163,7 +160,7 @@ impl Timings {
         }
     }
 
-    /// The costs that they show, each at least a tenth of what is usual: less is noise, not speed.
+    /// The costs that these timings imply. A value below a tenth of the default is taken for noise, and raised to that.
     pub fn costs(&self) -> Costs {
         let shape = |timing: &Timing| (as_f64(timing.rows), as_f64(timing.bytes), timing.seconds);
         let fit = |pair: &[Timing; 2]| Cost::fit(shape(&pair[0]), shape(&pair[1]));
@@ -194,18 +191,15 @@ impl Timings {
 /// How fast this cluster's servers work: the slowest node counts.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rates {
-    /// What each kind of work costs.
     pub costs: Costs,
-    /// By how much past runs took longer than `costs` says: building keys, rebuilding, copying. Without such data, what is
-    /// usual after a calibration, and 1 for the defaults.
+    /// Correction factors for `costs` from past runs, for: index build, rebuild, copy. Without past runs, [`REAL_TABLES`] after a
+    /// calibration, and 1 for the defaults.
     pub factors: [f64; 3],
-    /// Write sets that a node which fell behind applies, relative to the rate at which the others commit them: a
-    /// node that applies four times as fast as the others write needs a third of the time away to catch up.
+    /// How many times faster a lagging node applies write sets than the others commit them. At 4, it catches up in a third of the
+    /// time that it was away.
     pub catch_up: f64,
-    /// By how much the slowest of what was measured was slower than the rest: a server that is at times three times as
-    /// slow will be so again. At least 1.
+    /// The ratio of the slowest past run to the median, at least 1. A server that was once three times as slow will be so again.
     pub spread: f64,
-    /// Where the figures come from.
     pub source: RateSource,
 }
 
@@ -218,26 +212,25 @@ impl Default for Rates {
 /// One statement that was run and timed on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
-    /// What the server did.
     pub algorithm: Algorithm,
-    /// Seconds that the bare costs had predicted for the rows.
+    /// The seconds that the uncorrected costs predicted for the work on rows.
     pub predicted: f64,
-    /// Seconds that the server took for them.
+    /// The seconds that the work on rows took.
     pub seconds: f64,
     /// The prediction rested on no guess. Other samples count only where they show slower servers.
     pub typical: bool,
 }
 
-/// Rows that took less say more about the server's fixed costs than about its rate. Seconds.
+/// Samples that took fewer seconds are ignored: they show the server's fixed costs rather than its rate.
 const TELLING: f64 = 0.2;
-/// Rows that were to take less are so few that whatever the statement took, it was not for them. Seconds.
+/// Samples predicted at fewer seconds are ignored: their rows are too few to explain whatever time they took.
 const ROWS_AT_ALL: f64 = 0.05;
 
-/// A statement that took a smaller part of its prediction did less work than was predicted.
+/// The smallest correction factor. A statement that was faster still must have done less work than predicted.
 const FASTEST: f64 = 0.1;
 
-/// By how much tables with more columns than the scratch tables, on nodes that also do other things, took longer than a
-/// calibration showed: building keys, rebuilding, copying (docs/dev/planner.md). Measured was 1.0 to 1.6; too long is the better error.
+/// How much slower real tables are than a calibration shows, for: index build, rebuild, copy. They have more columns, and their
+/// nodes do other work (docs/dev/planner.md). Measured: 1.0 to 1.6; overestimating is the safer error.
 const REAL_TABLES: [f64; 3] = [1.2, 1.2, 1.35];
 
 impl Rates {
@@ -246,8 +239,8 @@ impl Rates {
         Self { costs, factors: REAL_TABLES, source: RateSource::Calibrated, ..Self::default() }
     }
 
-    /// These rates, corrected by what runs took that were predicted with the same costs; newest last. An algorithm that
-    /// no run shows is taken to be as much slower or faster as the slowest of the others.
+    /// These rates, corrected by the samples of past runs (newest last) that were predicted with the same costs. An algorithm
+    /// without samples gets the largest factor of the others.
     #[must_use]
     pub(crate) fn corrected(self, samples: &[Sample]) -> Self {
         let seen = |algorithm: Algorithm| {
@@ -263,7 +256,7 @@ impl Rates {
                 .map(|sample| (sample.seconds / sample.predicted).max(FASTEST))
                 .collect();
             factors.sort_by(f64::total_cmp);
-            // The slower half's best: one lucky run promises nothing.
+            // Take the upper median, so that one lucky run does not shorten estimates.
             let median = factors.get(factors.len() / 2).copied()?;
             Some((median, factors.last()? / median))
         };
@@ -274,7 +267,7 @@ impl Rates {
         Self { factors, spread, source: RateSource::History, ..self }
     }
 
-    /// What past runs say about a kind of work.
+    /// The correction factor for a kind of work.
     pub const fn factor(&self, work: WorkKind) -> f64 {
         match work {
             WorkKind::Nothing => 1.0,

@@ -1,4 +1,4 @@
-//! What the distance to the nodes adds to a run. It stalls nobody.
+//! Adds network round trips to the estimated duration of a run. They stall no client.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ const TOI: f64 = 8.0;
 const TURN: f64 = 60.0;
 const TRANSACTION: f64 = 20.0;
 const CHUNK: f64 = 8.0;
-/// Rows of a chunk, where the nodes are so far away that its round trips count.
+/// The assumed rows of a chunk, where the nodes are so far away that its round trips matter.
 const CHUNK_ROWS: f64 = 2_500.0;
-/// What a round trip costs at least: the server's work on the queries of a survey, or on a commit.
+/// The least cost of a round trip: the server's own work on a survey's queries, or on a commit.
 const LEAST: Duration = Duration::from_millis(2);
 
 /// Adds the time that the run waits for answers to each statement's total.
@@ -31,7 +31,7 @@ pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
             Method::Rows if statement.rows.as_ref().is_none_or(is_whole) => (TRANSACTION, 0.0),
             Method::Rows | Method::ShadowColumn | Method::PtOsc | Method::Refuse => (TRANSACTION, chunks),
         };
-        // The pace of a backfill was measured with the nodes nearby, so it has their share already.
+        // The backfill rate was measured with nearby nodes, so it already includes `LEAST` for each round trip of a chunk.
         let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()
             + chunks * round_trip.saturating_sub(LEAST).as_secs_f64();
         statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + waited);

@@ -1,20 +1,20 @@
-//! What a statement gives one server to do, as far as its text and the table say. Sizes come in later.
+//! The work that a statement causes on one server, from its text and the table's definition. Sizes are applied later.
 
 use crate::ddl::ast::{Body, KeyType, Kind, Operation, PartitionNames, PartitionOp, Statement};
 use crate::ddl::model::{Applied, BaseType, Column, Key, Table};
 use crate::ddl::{Algorithm, Judgement, Moves};
 
-/// What is done with the rows.
+/// What a statement does with the table's rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WorkKind {
-    /// Nothing: definitions only.
+    /// Metadata only.
     #[default]
     Nothing,
-    /// They are read, and keys are built.
+    /// Rows are read to build keys.
     Keys,
-    /// They are rewritten inside InnoDB, and sorted keys with them.
+    /// The table is rebuilt in place, and its keys are built by sorting.
     Rebuild,
-    /// They are put one by one into a new table and into each of its keys.
+    /// Rows are inserted one by one into a new table and each of its keys.
     Copy,
 }
 
@@ -29,33 +29,32 @@ impl From<Algorithm> for WorkKind {
     }
 }
 
-/// What a statement gives one server to do.
+/// The work that a statement causes on one server, independent of the table's size.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Job {
-    /// What is done with the rows.
     pub work: WorkKind,
     /// Secondary keys that are made; each foreign key that is new counts as one more, for looking up its parents.
     pub keys: u32,
     /// Bytes of one row that go into those keys, about.
     pub key_bytes: u64,
-    /// For FULLTEXT keys that are made: how many bytes of a row are no text.
+    /// For new FULLTEXT keys: the bytes of a row that are not text.
     pub not_text: u64,
     /// Tablespace files, of which each costs time: one for each partition before or after, whichever is more, and those of
     /// the FULLTEXT keys that are made. 0 counts as one.
     pub files: u32,
     /// Tables that are removed one after the other. 0 counts as one.
     pub tables: u32,
-    /// Which part of the table's files is removed; more than definitions only in that.
+    /// The fraction of the table's files that is deleted, which takes time even in a metadata-only statement.
     pub gone: f64,
-    /// Which part of the remaining bytes of a row those keys read, each key counted; 0 without any.
+    /// The fraction of a row's text bytes that new FULLTEXT keys read, summed over the keys; 0 without any.
     pub text_share: f64,
 }
 
-/// What is taken for the length of a value whose type says only how long it may be. Bytes.
+/// The assumed length in bytes of a value of variable length.
 const USUAL_LENGTH: u64 = 32;
-/// The tables that InnoDB makes for a FULLTEXT key.
+/// The number of auxiliary tables that InnoDB creates for a FULLTEXT key.
 const FULLTEXT_FILES: usize = 6;
-/// What InnoDB keeps beside the columns of a row: its header, its transaction and its undo. Bytes.
+/// The bytes that InnoDB stores with each row: header, transaction id and undo pointer.
 const ROW_HEAD: u64 = 25;
 
 impl Job {
@@ -87,7 +86,7 @@ impl Job {
             return Self { work, keys, key_bytes: u64::from(keys) * USUAL_LENGTH, ..Self::default() };
         };
         let before = applied.before.as_deref();
-        // A key is rebuilt where its letters get another order.
+        // A key is rebuilt when the character set or collation of one of its columns changes.
         let sorts_alike = |before: &Table, key: &Key| {
             let order = |column: &Column| (column.data_type.charset.clone(), column.data_type.collation.clone());
             columns(key, after)
@@ -115,11 +114,11 @@ impl Job {
     }
 }
 
-/// How many columns a table is taken to have that is not known.
+/// The assumed number of columns of an unknown table.
 const USUAL_COLUMNS: usize = 10;
-/// What it costs to look at a row one by one, and at each of its columns where statistics are gathered, as bytes of a key
-/// that is built. On a million rows of 73 MB with four columns, three servers on one busy machine, EXCHANGE PARTITION took
-/// 0.4 s and ANALYZE .. PERSISTENT FOR ALL 1.0 s, where these costs say 1.0 and 2.2.
+/// The cost of reading a row, and of gathering statistics on one column, in equivalent bytes of a key build. On a million rows of
+/// 73 MB with four columns, three servers on one busy machine, EXCHANGE PARTITION took 0.4 s and ANALYZE .. PERSISTENT FOR ALL
+/// 1.0 s, where these costs say 1.0 and 2.2.
 const A_LOOK: [u64; 2] = [40, 20];
 
 impl Job {
@@ -132,7 +131,7 @@ impl Job {
             None => USUAL_COLUMNS,
         };
         let key_bytes = A_LOOK[0] + A_LOOK[1] * u64::from(count(columns));
-        // Files are opened as for a change of the definition, which is a fifth of what building keys costs in each.
+        // Each file is only opened, as for a metadata change. That costs a fifth of building keys in it.
         Self { work: WorkKind::Keys, key_bytes, files: count(files(table)) / 5, ..Self::default() }
     }
 }
@@ -148,7 +147,7 @@ fn files(table: Option<&Table>) -> usize {
     partitions.map(|partition| partition.subpartitions.len().max(1)).sum::<usize>().max(1)
 }
 
-/// Which part of a table of so many files is thrown away.
+/// The fraction of a table's `files` that DROP or TRUNCATE deletes.
 fn gone(statement: &Statement, files: usize) -> f64 {
     let of = |names: usize| f64::from(count(names)) / f64::from(count(files.max(1)));
     let part = |operation: &Operation| {
@@ -174,11 +173,11 @@ fn length(column: &Column) -> u64 {
     fixed(column).unwrap_or_else(|| column.data_type.length.unwrap_or(USUAL_LENGTH).min(USUAL_LENGTH))
 }
 
-/// Which part of all text of a row the key reads, taking columns to be as full as their types are long.
+/// The fraction of a row's text that the key reads, assuming that each column is filled to its declared length.
 fn text_share(key: &Key, table: &Table) -> f64 {
     let room = |column: &Column| match fixed(column) {
         Some(_) => 0.0,
-        // The lengths of TEXT and BLOB say nothing: they stand for some long value.
+        // TEXT and BLOB have no useful declared length, so assume a long value.
         #[allow(clippy::cast_precision_loss, reason = "a share")]
         None => column.data_type.length.unwrap_or(1000) as f64,
     };
@@ -186,7 +185,7 @@ fn text_share(key: &Key, table: &Table) -> f64 {
     if all > 0.0 { columns(key, table).map(room).sum::<f64>() / all } else { 1.0 }
 }
 
-/// The bytes of a value where its type alone says them; 0 for what is not stored.
+/// The size in bytes of a value of a fixed-size type; 0 for a virtual column.
 fn fixed(column: &Column) -> Option<u64> {
     use BaseType as T;
     if column.generated.as_ref().is_some_and(|generated| generated.kind == crate::ddl::ast::GeneratedKind::Virtual) {

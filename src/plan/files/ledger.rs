@@ -1,4 +1,4 @@
-//! The files that a database has, by the journal's records.
+//! Which migration files a database has applied, according to the journal.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ pub(crate) struct Record {
     pub(crate) state: FileState,
     pub(crate) in_folder: bool,
     pub(crate) run: String,
-    /// UTC.
+    /// When the record was written, in UTC.
     pub(crate) at: String,
 }
 
@@ -22,11 +22,10 @@ pub(crate) struct Record {
 pub(crate) struct Ledger(BTreeMap<String, Vec<Record>>);
 
 impl Ledger {
-    /// Adds the next record.
     pub(crate) fn add(&mut self, record: Record) {
         if matches!(record.state, FileState::Undone | FileState::Partial) {
             let rank = Rank::of(&record.id.name);
-            // A down migration in a file of its own speaks for the file of its version.
+            // Running a separate down-migration file changes the record of the up file with the same version.
             let is_meant = |name: &str| {
                 same_name(name, &record.id.name)
                     || rank.is_down && rank.compare(&Rank::of(name)) == Some(Ordering::Equal)
@@ -54,14 +53,15 @@ impl Ledger {
         self.0.values().filter_map(|records| records.last())
     }
 
-    /// The newest record of this very text, wherever its folder was taken to begin. Names such as `fix.sql` are used again.
+    /// The newest record with this file's checksum and name, ignoring leading folders. The checksum matters because names such as
+    /// `fix.sql` are reused.
     pub(crate) fn of_text(&self, id: &FileId) -> Option<&Record> {
         let records = self.0.iter().filter(|(name, _)| same_name(name, &id.name)).flat_map(|(_, records)| records);
         records.filter(|record| record.id.checksum == id.checksum).max_by_key(|record| &record.at)
     }
 }
 
-/// Whether two names are the same, or the same but for folders before one of them.
+/// Whether two file names are equal, ignoring leading folders on one of them.
 pub(super) fn same_name(one: &str, other: &str) -> bool {
     let ends =
         |long: &str, short: &str| long.strip_suffix(short).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'));

@@ -6,5 +6,5 @@ pub mod planned;
 pub(crate) mod progress;
 pub(crate) mod tenants;
 
-/// The checks whose findings are about the files and the tenants. They are said before a run, also where nobody is asked.
+/// The checks on files and tenants. Their findings are printed before a run even when no confirmation is asked for.
 pub(crate) const CHECKS: [&str; 2] = [pending::APPLIED_BEFORE, tenants::TENANTS_DIFFER];

@@ -21,13 +21,13 @@ pub(crate) const APPLIED_BEFORE: &str = "applied-before";
 /// A file that may be pending.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate<'a> {
-    /// How messages call it.
+    /// The path that messages show.
     pub(crate) path: &'a str,
     pub(crate) id: &'a FileId,
     pub(crate) rank: Rank,
 }
 
-/// One database, and the user's word on it.
+/// A database with its record of applied files, and the codes that the user accepted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target<'a> {
     pub(crate) database: &'a str,
@@ -36,11 +36,11 @@ pub(crate) struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// What is to be run or recorded of a folder, in order. `baseline` is the place of the last file that the database has
-    /// already. `is_emptied`: it has lost the tables that its records speak of.
+    /// The files of a folder that are to be run or only recorded, in order. `baseline` is the index of the last file that the
+    /// database already has. `is_emptied`: the journal has records for the database, but its tables are gone.
     ///
     /// # Errors
-    /// The first file that needs a person's word (exit 3).
+    /// The first file that needs an `--accept` (exit 3).
     pub(crate) fn of_folder(
         &self,
         files: &[Candidate<'_>],
@@ -69,7 +69,7 @@ impl Target<'_> {
                 None => {
                     let later = last.filter(|last| *last > at).map(|last| files[last].id.name.as_str());
                     match later.or_else(|| later_one(file, &absent)).filter(|_| !file.rank.repeats) {
-                        // Flyway's baseline is for a new database.
+                        // A Flyway baseline file is only for a new database, so skip it where files have been applied.
                         _ if file.rank.is_baseline && self.ledger.newest().any(|one| one.in_folder) => continue,
                         Some(later) if !is_baseline => self.out_of_order(file, later).map(|()| true)?,
                         _ => !is_there,
@@ -83,10 +83,7 @@ impl Target<'_> {
         Ok(planned)
     }
 
-    /// Whether `--once` lets a file run that was named by itself.
-    ///
-    /// # Errors
-    /// As [`Target::of_folder`].
+    /// Whether `--once` lets a file run that was named on its own, outside a folder.
     pub(crate) fn runs_once(&self, file: &Candidate<'_>) -> Result<bool, Failure> {
         let has_version = || file.rank.collides(&file.rank);
         match self.ledger.of_text(file.id).or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version())) {
@@ -148,7 +145,7 @@ fn renamed<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'
     absent.iter().find(is_it).map(|(record, _)| *record)
 }
 
-/// An applied file that the folder has no more, and that this one does not come after.
+/// An applied file that is no longer in the folder, and whose version is the same as `file`'s or newer.
 fn later_one<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a str> {
     let is_later =
         |rank: &Rank| rank.collides(&file.rank) || rank.compare(&file.rank).is_some_and(|order| order.is_gt());

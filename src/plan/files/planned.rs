@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::migration::FileId;
 
-/// The files of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFiles {
     /// Each file once for each database, in order.
     #[serde(rename = "files", default, skip_serializing_if = "Vec::is_empty")]
     pub all: Vec<PlannedFile>,
-    /// They must run once: the fencing token of the newest record that was seen. A newer one makes the plan stale.
+    /// Set where the files must run only once: the fencing token of the newest journal record seen. A newer one makes the plan
+    /// stale.
     #[serde(rename = "once_as_of", default, skip_serializing_if = "Option::is_none")]
     pub once: Option<u64>,
 }
@@ -18,18 +18,18 @@ pub struct PlannedFiles {
 /// A file in one database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFile {
-    /// The `file` of its statements; `None` where it is only recorded.
+    /// The file name that its statements carry in `source.file`; `None` for a file that is recorded without running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The database whose record it is; empty where no statement names one.
+    /// The database under which the file is recorded; empty where no statement names one.
     pub database: String,
-    /// Its name in the journal.
+    /// The file's name in the journal.
     pub name: String,
     /// See [`FileId::checksum`].
     pub checksum: String,
-    /// It was found in a folder.
+    /// The file was found in a folder, not named on its own.
     pub in_folder: bool,
-    /// What is recorded when it has run.
+    /// The state that the journal records once the run has finished the file.
     pub state: FileState,
 }
 
@@ -44,13 +44,13 @@ impl PlannedFile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileState {
-    /// It has run.
     Applied,
-    /// A person has said that the database has it.
+    /// The user has declared the file as applied, without running it.
     Baseline,
-    /// It is pending again: its down migration has run, or the database was emptied.
+    /// The file is pending again: its down migration has run, or the database was emptied.
     Undone,
-    /// A run was ended after some of its statements. A word of a later version counts as this, so that a person looks.
+    /// A run ended after only some of the file's statements. An unknown state from a later release counts as this, so that a
+    /// person looks.
     #[serde(other)]
     Partial,
 }
@@ -61,7 +61,7 @@ impl std::fmt::Display for FileState {
     }
 }
 
-/// Reads a word of the journal.
+/// Parses a state as the journal stores it.
 impl From<&str> for FileState {
     fn from(word: &str) -> Self {
         serde_json::from_value(word.into()).unwrap_or(Self::Partial)

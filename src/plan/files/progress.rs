@@ -1,4 +1,4 @@
-//! What a run that has come to its end has done of each file.
+//! Works out which files a finished or stopped run has applied, fully or in part.
 
 use std::collections::{HashMap, HashSet};
 
@@ -8,15 +8,15 @@ use crate::plan::{Plan, PlannedStatement};
 /// How far a run has come, in passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reached {
-    /// It has done everything.
+    /// All passes are complete.
     End,
-    /// The passes before this one are complete, and nothing of it stays.
+    /// The passes before this one are complete, and this one has left no change.
     Before(usize),
-    /// The passes before this one are complete, and something of it may stay.
+    /// The passes before this one are complete, and this one may be partly applied.
     Within(usize),
 }
 
-/// The records of a run. A file of which nothing stays has none.
+/// The file records that a run writes to the journal. A file that has left no change gets none.
 pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
     let last_before = |pass: usize| {
         plan.passes.iter().take(pass).next_back().and_then(|pass| pass.statements.last()).copied().unwrap_or(0)
@@ -30,7 +30,7 @@ pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
     for statement in &plan.statements {
         statements.entry((&statement.source.file, statement.source.tenant.as_deref())).or_default().push(statement);
     }
-    // A query may fail, and a condition may call for more than was planned.
+    // Queries and conditions count too: a query may fail, and a condition may call for more than was planned.
     let counts = |one: &&&PlannedStatement| one.touches_cluster() || one.source.steps.iter().any(|step| !step.constant);
     let mut stopped: HashSet<&str> = HashSet::new();
     let mut records = Vec::new();

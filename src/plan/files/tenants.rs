@@ -1,7 +1,7 @@
-//! One run for many files and databases, which must leave what a client for each would leave.
+//! One run for many files and tenant databases. Its result must equal that of a separate client for each.
 //!
-//! Tenants take turns statement by statement, so that their rolls are neighbours and share the drains. That is done only with a
-//! file whose statements keep nothing of a tenant in the session. Any other runs whole, for one tenant after the other.
+//! Tenants are interleaved statement by statement, so that their RSU statements are adjacent and share drains. That is done only
+//! with a file that keeps nothing tenant-specific in the session. Any other file runs whole, for one tenant after the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::sql::{Dialect, Statement, quote_name};
 /// The check that names tenants whose tables are not like those of the others.
 pub(crate) const TENANTS_DIFFER: &str = "tenants-differ";
 
-/// The texts in the order in which they run. Each is followed by a SET that takes back what it leaves in the session.
+/// The files in the order in which they run for their tenants, with a SET between them that resets the session.
 pub(crate) fn in_turns(texts: Vec<Text>, way: Direction, dialect: Dialect) -> Vec<Text> {
     let mut turns = Vec::new();
     let mut reset = None;
@@ -40,9 +40,9 @@ pub(crate) fn in_turns(texts: Vec<Text>, way: Direction, dialect: Dialect) -> Ve
 /// What a file leaves in its session.
 #[derive(Default)]
 struct Leftovers {
-    /// The assignments that take it back.
+    /// The assignments that reset the session.
     assignments: BTreeSet<String>,
-    /// Between two of its statements the session holds something that differs from tenant to tenant.
+    /// The session holds tenant-specific state between statements, so tenants cannot be interleaved.
     is_of_a_tenant: bool,
 }
 
@@ -85,7 +85,7 @@ fn as_at_login(name: &str) -> String {
     }
 }
 
-/// Names the tenants that define a table otherwise than most of those do which get the same statements.
+/// Warns of tenants whose definition of a table differs from the majority of the tenants that get the same files.
 pub(crate) fn differences(plan: &Plan, definitions: &BTreeMap<TableName, String>) -> Vec<Finding> {
     let mut work: BTreeMap<&str, (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
     for statement in plan.statements.iter().filter(|statement| statement.touches_cluster()) {

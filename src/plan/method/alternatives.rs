@@ -1,11 +1,10 @@
-//! What else would be possible when neither TOI nor RSU is: a copy of the table, or the same goal in steps that are
-//! each safe.
+//! Advice for a statement that can run in neither TOI nor RSU: a table copy, or the same goal in steps that are each safe.
 
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Judgement, Moves, Reason};
 use crate::plan::{Analysis, COPY_TOOL, Override, Situation, Strategy, TableCopy};
 
-/// New members of an ENUM or SET may stand at the end.
+/// The reason code of the advice to append new ENUM or SET members at the end.
 pub(crate) const APPEND_MEMBERS: &str = "append-members";
 
 /// The alternatives for a statement that is refused. `appended` is the statement with its new members of an ENUM or SET at
@@ -72,14 +71,14 @@ pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> 
     found
 }
 
-/// The stall of a removal is that of its files, whenever it runs and under whatever name the table stands then.
+/// The advice to rename a table now and drop it later. Deleting its files stalls just as long then, but at a quiet hour.
 fn later() -> Reason {
     let text = "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
                 stalls writes as long as now.";
     Reason::new("rename-now-remove-later", text)
 }
 
-/// New members after the old ones, where they move no old one's number.
+/// The advice to append new ENUM or SET members, which leaves the numbers of the old ones unchanged.
 fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
     let what = match judgement.moves {
         Moves::Nothing => "which changes the definition only",
@@ -92,7 +91,7 @@ fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
     Reason::new(APPEND_MEMBERS, text)
 }
 
-/// The goal of an operation reached in steps that can each roll or run in TOI.
+/// Expand-and-contract advice: how to reach an operation's goal in steps that can each run in RSU or TOI.
 fn in_steps(operation: &Operation) -> Option<&'static str> {
     Some(match operation {
         Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. } => {

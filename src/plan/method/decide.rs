@@ -1,4 +1,4 @@
-//! TOI, RSU, or neither: the decision, with every reason kept.
+//! Chooses a schema change's method (TOI, RSU, shadow column or pt-osc) or refuses it, and keeps every reason.
 
 use super::rejected_writes::{self, WRITES_REJECTED};
 use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
@@ -6,7 +6,7 @@ use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::reason_code;
 
-/// Where a roll could happen.
+/// How many nodes are available for RSU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rolling {
     /// There is no cluster to ask: the plan assumes one that can roll, and says so.
@@ -20,58 +20,53 @@ pub enum Rolling {
 pub struct Question<'a> {
     /// The server changes definitions only and reads no row.
     pub metadata_only: bool,
-    /// Why the nodes would not do the same with it in TOI.
+    /// Why the statement would have different results on different nodes in TOI.
     pub stays_here: Option<&'a Reason>,
-    /// What of it depends on the time zone.
+    /// The part of the statement that depends on the time zone.
     pub zone_use: Option<&'a ZoneUse>,
-    /// Seconds that the shortest statement costs in TOI, whatever it does.
+    /// The stall in seconds of the shortest possible TOI statement.
     pub shortest: f64,
     /// Whether old and new schema can live side by side.
     pub rsu: &'a Compatibility,
-    /// The codes of its conditions that no trigger can keep.
+    /// The codes of the RSU conditions that no guard trigger can enforce, so that the user must accept them.
     pub promises: &'a [String],
-    /// The valid statements that its guards reject.
+    /// The valid application statements that the guard triggers would reject.
     pub rejections: &'a [Rejection],
-    /// Seconds that a roll of it takes.
+    /// The estimated duration of RSU on all nodes.
     pub roll_seconds: Option<f64>,
     /// Why no trigger can be made on the table.
     pub unguardable: Option<&'a Reason>,
-    /// What the rows of today have against it.
+    /// Set where existing rows hold values that fit only one of the two schemas, which rules out RSU.
     pub misfits: Option<&'a Reason>,
-    /// New columns can do it, and the table has no triggers.
+    /// Shadow columns can make the change, and the table has no triggers.
     pub shadow_column: bool,
-    /// What a copying tool would be asked for, or why it is none for this statement; `None` when it is no ALTER TABLE.
+    /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
     pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
-    /// Whether the tool is installed; `None` where it does not take the table as it is.
+    /// Whether pt-online-schema-change is installed; `None` where the table rules it out (triggers, child tables, or unknown).
     pub copies: Option<bool>,
     /// What TOI would cost: the stall, and where the figure comes from.
     pub toi: Estimate,
     /// By which factor the actual time may exceed the estimate.
     pub uncertainty: f64,
-    /// The site's limits.
     pub policy: &'a Policy,
-    /// Where a roll could happen.
     pub rolling: Rolling,
-    /// What the user asked for.
+    /// The method given with `--method`.
     pub wanted: Override,
     /// The codes that the user accepted.
     pub accepted: &'a [String],
 }
 
-/// The method, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// How the statement will run.
     pub method: Method,
-    /// Why.
     pub reasons: Vec<Reason>,
     /// Conditions that an override must accept beyond those of the compatibility.
     pub conditions: Vec<Condition>,
-    /// What else would be possible.
+    /// Other ways to make the change, as advice for the user.
     pub alternatives: Vec<Reason>,
     /// The codes that let a refused statement run, where accepting them is all that it takes.
     pub open: Vec<String>,
-    /// Triggers keep the conditions of the roll.
+    /// Guard triggers enforce the conditions of RSU.
     pub guarded: bool,
 }
 
@@ -86,16 +81,16 @@ pub(crate) const WRITE_STALL: &str = "write-stall";
 /// Accepting this code allows a roll of a statement whose old and new schema cannot live side by side.
 pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 
-/// The alternative of a statement that only lacks the copying tool.
+/// The reason code of the advice to install pt-online-schema-change, where nothing else prevents a copy.
 pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
 
-/// By how much a statement may be longer than the shortest one and still be as short as it gets: by chance they differ by
-/// more.
+/// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
 const SHORT: f64 = 1.5;
 
 /// Decides on one schema change.
 pub fn decide(question: &Question) -> Decision {
-    // Both copies define the new table or column in TOI.
+    // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
+    // out.
     let own_zone = question.stays_here.filter(|reason| reason.code == OWN_TIME_ZONE);
     let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
     let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
@@ -123,7 +118,7 @@ struct Suitability {
     acceptable: bool,
     reason: Reason,
     conditions: Vec<Condition>,
-    /// Triggers keep the conditions that are not among these.
+    /// Guard triggers enforce the conditions that are not in `conditions`.
     guarded: bool,
 }
 
@@ -143,7 +138,7 @@ impl Suitability {
 
 fn toi_verdict(question: &Question) -> Suitability {
     if let Some(reason) = question.stays_here.filter(|reason| reason.code != ROWS_DIFFER_IN_ROLL) {
-        // No code accepts this away: nodes that differ are what all of this is to prevent.
+        // No `--accept` overrides this: nodes that diverge are what the tool exists to prevent.
         return Suitability::no(reason.clone());
     }
     let limit = question.policy.max_stall.as_secs_f64();
@@ -154,8 +149,8 @@ fn toi_verdict(question: &Question) -> Suitability {
             .under(vec![write_stall("an unknown time")]);
     };
     let worst = stall * question.uncertainty;
-    // Many partitions, and files that are removed, make long what changes definitions only. What is as short as a TOI
-    // statement gets is none of that, whatever the policy.
+    // Even a metadata-only change is slow with many partitions or with files to delete. But no policy forbids a statement that is
+    // about as short as TOI can be.
     if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
         let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
                     Transactions and SELECTs that use the table at that moment fail with error 1213 and must be retried; \
@@ -174,7 +169,7 @@ fn toi_verdict(question: &Question) -> Suitability {
     Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
 }
 
-/// A time and the limit that it exceeds, for reading. In milliseconds where rounding would make them the same.
+/// Formats a time and the limit that it exceeds. Uses milliseconds where rounding would make them look equal.
 fn told_apart(time: f64, limit: f64) -> (String, String) {
     match (seconds(time), seconds(limit)) {
         (shown, allowed) if shown != allowed => (shown, allowed),
@@ -197,11 +192,11 @@ fn rsu_verdict(question: &Question) -> Suitability {
             "A roll takes one node out of service. Only {nodes} serve now, and the policy requires {} to stay.",
             question.policy.min_serving
         );
-        // No code accepts this away: the last nodes are never drained.
+        // No `--accept` overrides this: the last serving nodes are never drained.
         return Suitability::no(Reason::new("too-few-nodes", text));
     }
     if let Some(misfits) = question.misfits {
-        // Nor this: the roll would stop after its first node.
+        // No `--accept` overrides incompatible rows: RSU would stop after its first node.
         return Suitability::no(misfits.clone());
     }
     let differs = |reason: &&Reason| [ROWS_DIFFER, ROWS_DIFFER_IN_ROLL].contains(&reason.code.as_str());
@@ -229,7 +224,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
     }
 }
 
-/// Conditions are kept by triggers where that can be, and else by whoever has accepted them.
+/// Judges RSU that is safe only under conditions. Each must be enforced by guard triggers, or accepted by the user.
 fn conditional(question: &Question) -> Suitability {
     let guards = question.unguardable.is_none() && question.policy.allows(Strategy::Guards);
     let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
@@ -280,7 +275,7 @@ fn filled_beside() -> Reason {
     Reason::new("filled-beside", text)
 }
 
-/// The tool cannot make this change.
+/// The refusal for `--method pt-osc` on a change that pt-online-schema-change cannot make.
 fn no_copy(objections: &[Reason]) -> Decision {
     let mut reasons = objections.to_vec();
     reasons.push(Reason::new("method-override", "--method pt-osc was given."));
@@ -296,12 +291,12 @@ fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl I
     conditions.iter().map(|condition| condition.code.as_str()).filter(|code| !accepted.iter().any(|ok| ok == code))
 }
 
-/// The options that accept these codes.
+/// Formats these codes as `--accept` options.
 fn accepting(codes: &[String]) -> String {
     codes.iter().map(|code| format!("--accept {code}")).collect::<Vec<_>>().join(" ")
 }
 
-/// The answer, unless the policy forbids the way.
+/// Returns `answer`, or a rejection if the policy forbids the strategy `way`.
 fn permitted(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
     if !answer.acceptable || question.policy.allows(way) {
         return answer;
@@ -384,7 +379,7 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
     Decision { conditions, guarded, ..Decision::new(method, vec![asked, answer.reason]) }
 }
 
-/// Seconds as a person reads them.
+/// Formats seconds for people, from milliseconds to hours.
 pub fn seconds(value: f64) -> String {
     if value < 0.0995 {
         format!("{:.0} ms", (value * 1000.0).max(1.0))
@@ -399,7 +394,7 @@ pub fn seconds(value: f64) -> String {
     }
 }
 
-/// Bytes as a person reads them.
+/// Formats bytes for people, in kB, MB or GB.
 #[allow(clippy::cast_precision_loss, reason = "for reading only")]
 pub fn size(bytes: u64) -> String {
     let bytes = bytes as f64;
@@ -597,7 +592,7 @@ mod tests {
             let case = Case { rsu: rsu(), misfits: misfits(), wanted, accepted, ..Case::default() };
             check(case, Method::Refuse, "rows-misfit");
         }
-        // In TOI nothing has to cross.
+        // Incompatible rows do not matter in TOI: no row replicates between different schemas.
         let accepted: &[&str] = &[WRITE_STALL];
         let case = Case { rsu: rsu(), misfits: misfits(), wanted: Override::Toi, accepted, ..Case::default() };
         check(case, Method::Toi, "method-override");

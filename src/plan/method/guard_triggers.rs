@@ -1,4 +1,4 @@
-//! The triggers that keep the conditions of a roll: their text and their names.
+//! The names and SQL of guards: temporary triggers that enforce the conditions of RSU.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, needs};
 use crate::sql::{Dialect, quote_name as quote};
 
-/// What the names of all triggers begin with that a roll makes. They are no part of anybody's schema.
+/// The name prefix of the run's own triggers, which do not count as part of the user's schema.
 pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
 
-/// Why triggers do not see all rows.
+/// The message for a node on which replicated rows bypass triggers.
 pub(crate) const PASSED_BY: &str = "a node replicates from another server and runs no triggers for these rows. Stop that replication during the \
                                     change, or set slave_run_triggers_for_rbr = YES there";
 
 impl TableGuards {
-    /// What these guards need; `None` when there is nothing to guard. `home` is the database for tables of the run's own.
+    /// The triggers and helper tables for these guards; `None` without guards. `home` is the database for the helper tables.
     pub fn of(table: &TableName, guards: &[Guard], home: &str) -> Option<Self> {
         if guards.is_empty() {
             return None;
@@ -26,7 +26,7 @@ impl TableGuards {
         let digest = Sha256::digest(table.to_string());
         let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let mut tables = Vec::new();
-        // In the order in which they are made: what lets a valid row pass comes before what would reject it.
+        // Sorted in order of creation: a trigger that lets a valid row pass must exist before one that would reject it.
         let mut bodies: BTreeMap<(bool, bool, bool, TableName, &'static str), String> = BTreeMap::new();
         for guard in guards {
             let name = format!("{GUARD_PREFIX}{digest}_{}", tables.len() + 1);
@@ -64,7 +64,7 @@ impl TableGuards {
         Some(Self { table: table.clone(), tables, triggers, local })
     }
 
-    /// Why the account that asked cannot make triggers on a table.
+    /// Why guard triggers cannot be used on a table: replicated rows would bypass them, or the account lacks a privilege.
     pub(crate) fn objection(table: &TableName, facts: &NodeFacts) -> Option<Reason> {
         let sql = format!(
             "CREATE TRIGGER {0}.`t` BEFORE INSERT ON {0}.{1} FOR EACH ROW BEGIN END",

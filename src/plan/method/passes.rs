@@ -13,14 +13,14 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
     let mut passes: Vec<Pass> = Vec::new();
     let mut rolling: Vec<&PlannedStatement> = Vec::new();
     for statement in statements {
-        // A query or a condition sees what the statements before it have left, so these are complete by then.
+        // A query or condition must see the results of all earlier statements, so it ends the current RSU pass.
         if statement.source.steps.iter().any(|step| !step.constant) {
             rolling.clear();
         }
         if !statement.touches_cluster() {
             continue;
         }
-        // A transaction is one pass, which is there as a whole or not at all.
+        // The statements of one transaction form one pass, because they commit or roll back together.
         let unit = statement.rows.as_ref().map(|rows| rows.unit);
         let same = |pass: &&mut Pass| pass.method == Method::Rows && pass.statements.first().copied() == unit;
         if let Some(pass) = passes.last_mut().filter(same) {
@@ -46,11 +46,11 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
 fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
     let apart = match (&one.effect.object, &other.effect.object) {
         (Some(one), Some(other)) => !one.eq_ignore_ascii_case(other),
-        // An object that is not known may be any.
+        // An unknown object may be the same one.
         _ => false,
     };
     let safe = |statement: &PlannedStatement| statement.rsu.verdict == Verdict::Safe;
-    // A conversion window is opened for the shortest time that does, so such a statement rolls alone.
+    // A conversion window should be as short as possible, so a statement that needs one gets its own pass.
     let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
     // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.
     let refers = |child: &PlannedStatement, parent: &PlannedStatement| {

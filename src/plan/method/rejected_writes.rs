@@ -9,10 +9,10 @@ use crate::usage::{Known, Reading, Seen, lower, uses};
 /// Accepting this code lets a statement roll whose guards reject statements that the application is expected to send.
 pub(crate) const WRITES_REJECTED: &str = "writes-rejected";
 
-/// So many queries are named.
+/// The most queries that a message quotes.
 const MOST: usize = 3;
 
-/// The table whose writes are meant. `own` is the one that changes.
+/// The table on which the writes are rejected: a foreign key's parent, or else `own`, the table being changed.
 pub(crate) fn rejected_on(rejection: &Rejection, own: &TableName) -> TableName {
     match &rejection.parent {
         Some((database, name)) => TableName::new(database.as_ref().unwrap_or(&own.database), name),
@@ -57,7 +57,7 @@ pub(crate) fn is_among(seen: &Seen, writes: &Writes, table: &TableName, known: &
     }
 }
 
-/// Which statements fail, and for how long. `duration` is that of the roll.
+/// A message that says which application statements the guards reject, and for how long. `duration` is that of RSU.
 pub(crate) fn in_words<'a>(rejections: impl Iterator<Item = &'a Rejection>, duration: Option<String>) -> String {
     let (mut kinds, mut seen) = (Vec::new(), Vec::new());
     for rejection in rejections {

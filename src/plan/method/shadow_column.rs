@@ -11,8 +11,8 @@ use crate::plan::{LateCheck, ShadowColumn, TableGuards};
 use crate::sql::may_hold_secret;
 
 impl ShadowColumn {
-    /// What changes the columns of a statement so, or why shadow columns will not do, as a part of a sentence. `None` where the
-    /// statement redefines no column. `session` holds the SET statements in force. `triggered`: the migration has made a trigger.
+    /// The shadow-column plan for a statement, or why there is none, as a fragment of a message. `None` where the statement
+    /// redefines no column. `session` holds the SET statements in force. `triggered`: the migration has created a trigger.
     pub fn of(
         statement: &Statement,
         text: &str,
@@ -37,7 +37,7 @@ impl ShadowColumn {
         let unread = || "its statements could not be read".to_owned();
         let table = TableName::new(before.database.as_deref().ok_or_else(unread)?, &before.name);
         let dialect = profile.settings.dialect;
-        // Whatever it computes, the backfill writes hidden columns from the same row.
+        // A simplified UPDATE is enough to find the chunks: the backfill only writes hidden columns from the same row.
         let shape = change(&format!("UPDATE {} SET {SHADOW_COLUMN_PREFIX}1 = NULL", table.quoted()), dialect);
         let parts = parts(&shape.ok_or_else(unread)?, &fill, dialect, table.clone(), before)
             .map_err(|why| format!("the backfill cannot run in chunks: {why}"))?;
@@ -52,7 +52,7 @@ impl ShadowColumn {
             Ok(Guard::KeepInZone { column, part, zone: zone.clone() })
         };
         let guards: Vec<Guard> = columns.iter().map(in_step).collect::<Result<_, _>>()?;
-        // They write to no table of the run's own.
+        // These triggers need no helper table, so no database is passed for one.
         let triggers = TableGuards::of(&table, &guards, "").ok_or_else(unread)?.triggers;
         let irregular: Vec<LateCheck> = columns
             .iter()
@@ -64,7 +64,7 @@ impl ShadowColumn {
         Ok(Self { table, column, hidden, add, triggers, fill, parts, swap, drop, irregular, proof })
     }
 
-    /// Everything that is sent, in order, but for the triggers.
+    /// All statements of the method in order, except those for triggers.
     pub fn texts(&self) -> String {
         [&*self.add, &*self.fill, &*self.swap, &*self.drop].join("; ")
     }

@@ -1,4 +1,4 @@
-//! The account that owns what a statement makes.
+//! Parses the DEFINER clause of a statement.
 
 use crate::sql::{Cursor, TokenKind, unquote};
 
@@ -10,7 +10,7 @@ pub(super) enum Definer {
     NameOnly,
 }
 
-/// CREATE OR REPLACE ALGORITHM = x DEFINER stand within as many tokens.
+/// DEFINER is among this many leading tokens, even after `CREATE OR REPLACE ALGORITHM = x`.
 pub(super) const HEAD: usize = 8;
 
 /// Whom DEFINER names; `None` where it is not written, or is the current user or role.

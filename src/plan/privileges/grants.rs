@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::plan::Level;
 use crate::sql::{leading_name, quote_name as quote};
 
-/// Gives others what one has oneself. `ALL PRIVILEGES` does not hold it.
+/// The privilege to pass on one's own privileges. `ALL PRIVILEGES` does not include it.
 const GRANT_OPTION: &str = "GRANT OPTION";
 
 /// The sorts of routine, as SHOW GRANTS writes them.
@@ -52,12 +52,12 @@ impl Grant {
         Some(Self { database, table, routine, privileges })
     }
 
-    /// Whether it gives this privilege there, be it by a wider grant.
+    /// Whether the grant gives this privilege on the level `on`, directly or through a wider level.
     pub fn allows(&self, privilege: &str, on: &Level) -> bool {
         self.covers(on) && holds(&self.privileges, privilege)
     }
 
-    /// Whether it is a grant for that level or for one around it.
+    /// Whether the grant is for the level `on`, or for one that contains it.
     fn covers(&self, on: &Level) -> bool {
         let Some(granted) = &self.database else { return true };
         let Some(database) = on.database() else { return false };
@@ -85,7 +85,7 @@ pub(crate) fn holds(privileges: &BTreeSet<String>, privilege: &str) -> bool {
 }
 
 impl fmt::Display for Level {
-    /// As GRANT has it.
+    /// Formats the level as in a GRANT statement.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Everything => f.write_str("*.*"),

@@ -1,6 +1,6 @@
-//! What a statement takes of the account that runs it, as the server's source has it (11.8.6: `sql_parse.cc`,
-//! `sql_alter.cc`, `sql_partition_admin.cc`, `sql_view.cc`, `sql_trigger.cc`, `events.cc`, `sql_admin.cc`). No more than
-//! that: to ask for a privilege that is not needed would refuse what works.
+//! The privileges that a statement needs, according to the server's source (11.8.6: `sql_parse.cc`, `sql_alter.cc`,
+//! `sql_partition_admin.cc`, `sql_view.cc`, `sql_trigger.cc`, `events.cc`, `sql_admin.cc`). No more than that: demanding an
+//! unneeded privilege would refuse a statement that works.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,17 +20,15 @@ pub enum Level {
     Database(String),
     /// `db.table`; also a view or a sequence.
     Table(TableName),
-    /// A stored routine.
     Routine {
         /// `PROCEDURE`, `FUNCTION`, `PACKAGE`, `PACKAGE BODY`.
         kind: String,
-        /// Its database and name.
         name: TableName,
     },
 }
 
 impl Level {
-    /// The database that it lies in; `None` for everything.
+    /// The database that contains this level; `None` for `*.*`.
     pub fn database(&self) -> Option<&str> {
         match self {
             Self::Everything => None,
@@ -43,24 +41,22 @@ impl Level {
 /// A privilege on a level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Right {
-    /// In upper case, as GRANT has it.
+    /// The privilege's name in upper case, as in GRANT.
     pub privilege: String,
-    /// On what.
     pub on: Level,
 }
 
-/// When something is needed at all.
+/// The condition under which a privilege is needed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum When {
-    /// In any case.
     #[default]
     Always,
-    /// Unless this very account asks, `'user'@'host'`: it stands as DEFINER.
+    /// Needed unless the tool connects as this account (`'user'@'host'`), which the statement names as DEFINER.
     NotBy(String),
-    /// Where `log_bin_trust_function_creators` is OFF. A Galera node counts as one that logs.
+    /// Needed where `log_bin_trust_function_creators` is OFF. A Galera node counts as having a binary log.
     Untrusted,
-    /// Where that is OFF and the node writes a binary log.
+    /// Needed where `log_bin_trust_function_creators` is OFF and the node writes a binary log.
     UntrustedInLog,
 }
 
@@ -70,20 +66,19 @@ impl When {
     }
 }
 
-/// Something that the account must be allowed.
+/// A privilege that a statement requires of the account, with its alternatives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Need {
-    /// Any one of these will do; the first is the one to grant. Empty: unknown.
+    /// Any one of these rights is enough; the first is the one to recommend. Empty where the need is unknown.
     pub any: Vec<Right>,
-    /// When it is needed.
     #[serde(default, skip_serializing_if = "When::is_always")]
     pub when: When,
-    /// These are sure to be enough, but less may do; what else it hangs on, in words.
+    /// Set where `any` is enough but less might do. The text says what the real need depends on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsure: Option<String>,
 }
 
-/// What `tree`, read from `text`, takes. Names without a database lie in `database`.
+/// The privileges that the statement `tree`, parsed from `text`, needs. Unqualified names are in `database`.
 pub fn needs(tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> Vec<Need> {
     let text = tree.span.of(text);
     let tokens = tokens(text, dialect);
@@ -95,7 +90,7 @@ pub fn needs(tree: &Statement, text: &str, dialect: Dialect, database: Option<&s
     reader.needs
 }
 
-/// Kinds whose objects act with somebody's rights.
+/// Whether this kind of statement can have a DEFINER clause.
 fn has_definer(kind: Kind) -> bool {
     use Kind as K;
     matches!(kind, K::CreateView | K::AlterView | K::CreateTrigger | K::CreateEvent | K::AlterEvent)
@@ -131,7 +126,7 @@ impl NeedsReader<'_> {
                 }
             }
             K::DropTable | K::DropSequence | K::DropView => {
-                // Tables of the session's own are everybody's to drop.
+                // Dropping a temporary table needs no privilege.
                 if !matches!(&tree.body, Body::Drop(drop) if drop.temporary) {
                     self.all(&["DROP"], objects);
                 }
@@ -163,7 +158,7 @@ impl NeedsReader<'_> {
             K::AlterUser | K::RenameUser => self.accounts("UPDATE"),
             K::InstallPlugin | K::InstallSoname => self.plugin("INSERT"),
             K::UninstallPlugin | K::UninstallSoname => self.plugin("DELETE"),
-            // FLUSH STATUS is the session's own affair on some versions.
+            // On some versions FLUSH STATUS affects only the session, and needs no privilege.
             K::Flush if self.words.find_phrase(&["STATUS"]).is_some() => {}
             K::Flush => self.need(&["RELOAD"], Some(Level::Everything)),
             K::Grant | K::Revoke => {
@@ -195,7 +190,7 @@ impl NeedsReader<'_> {
         }
     }
 
-    /// What a clause takes besides ALTER. Keys take nothing more.
+    /// Adds the privileges that a clause needs besides ALTER. Keys need no more.
     fn clause(&mut self, table: &ObjectName, operation: &Operation) {
         match operation {
             Operation::RenameTable(to) => {
@@ -266,7 +261,7 @@ impl NeedsReader<'_> {
         }
     }
 
-    /// The parent of a foreign key. One without a database is looked for in the session's default database.
+    /// Adds the privilege needed on a foreign key's parent. An unqualified parent is looked for in the default database.
     fn parent(&mut self, child: &ObjectName, references: &References) {
         let name = &references.table;
         let Some(database) = name.database_or(self.database).or_else(|| child.database_or(None)) else { return };
@@ -279,7 +274,7 @@ impl NeedsReader<'_> {
         let replaces = matches!(&tree.body, Body::View(view) if view.or_replace);
         let Some(database) = tree.objects.first().and_then(|name| name.database_or(self.database)) else { return };
         let levels = [
-            // No privilege but CREATE can be granted on what is not there yet.
+            // The database comes first, as the level to grant: only CREATE can be granted on an object that does not exist yet.
             Level::Database(database.to_owned()),
             Level::Table(TableName::new(database, &tree.objects[0].name.value)),
         ];
@@ -317,7 +312,7 @@ impl NeedsReader<'_> {
         });
         match (table, database) {
             (Some(table), _) => self.need(&["TRIGGER"], Some(table)),
-            // DROP TRIGGER does not say of which table.
+            // DROP TRIGGER does not name the trigger's table.
             (None, Some(database)) => {
                 self.unsure(vec![right("TRIGGER", Level::Database(database))], "which table the trigger is of");
             }
@@ -341,7 +336,7 @@ impl NeedsReader<'_> {
         }
     }
 
-    /// To alter or drop a routine; whoever made it may.
+    /// Adds the privilege to alter or drop a routine. The routine's creator has it already.
     fn routine(&mut self, tree: &Statement) {
         use Kind as K;
         let Some(name) = tree.objects.first() else { return };
@@ -352,7 +347,7 @@ impl NeedsReader<'_> {
         };
         let mut any = vec![right("ALTER ROUTINE", routine), right("ALTER ROUTINE", Level::Database(database))];
         if tree.kind == K::DropFunction && name.database.is_none() {
-            // It may be one of a library.
+            // An unqualified function may be a UDF from a shared library.
             any.push(right("DELETE", Level::Database("mysql".to_owned())));
         }
         self.any(any);
@@ -367,7 +362,7 @@ impl NeedsReader<'_> {
         self.need(&[privilege], Some(Level::Table(TableName::new("mysql", "plugin"))));
     }
 
-    /// A query is not read; what it takes is not known, unless the account may read everything.
+    /// Adds the needs of a statement's query. The query is not analyzed, so only SELECT on `*.*` is certain to be enough.
     fn reads(&mut self) {
         if self.words.find_phrase(&["FROM"]).is_some() {
             self.unsure(vec![right("SELECT", Level::Everything)], "what its query reads");
@@ -382,7 +377,7 @@ impl NeedsReader<'_> {
         }
     }
 
-    /// A privilege on the database of the first object.
+    /// Adds a privilege on the database of the first object.
     fn in_database(&mut self, privilege: &str, objects: &[ObjectName]) {
         let database = objects.first().and_then(|name| name.database_or(self.database));
         self.need(&[privilege], database.map(|name| Level::Database(name.to_owned())));
@@ -393,7 +388,7 @@ impl NeedsReader<'_> {
     }
 
     fn table(&mut self, privileges: &[&str], name: &ObjectName) {
-        // Without any database the server refuses the statement for that.
+        // Without a database no need is added: the server refuses the statement for that reason anyway.
         let on = name.database_or(self.database).map(|it| Level::Table(TableName::new(it, &name.name.value)));
         self.need(privileges, on);
     }

@@ -31,30 +31,27 @@ pub(crate) const COPY_MAY_DROP_ROWS: &str = "copy-may-drop-rows";
 /// Accepting this code allows a copy of a table whose constraints get other names by it.
 pub(crate) const CONSTRAINTS_RENAMED: &str = "constraints-renamed";
 
-/// A change that the tool can make.
+/// A schema change as a request to pt-online-schema-change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableCopy {
-    /// The table's database.
     pub database: String,
-    /// The table.
     pub table: String,
     /// The clauses of the statement, without ALGORITHM and LOCK.
     pub alter: String,
-    /// A key of the copy is unique in a way that the table's is not.
+    /// The copy has a uniqueness constraint that the original table lacks.
     pub adds_unique: bool,
-    /// Queries that return a row as soon as some row of the table would be left out of the copy, or cut. They are asked
-    /// while the plan is made, and once more before the tables are swapped.
+    /// Row checks that return a row if the copy would drop or truncate any. They run while planning, and again before the swap.
     #[serde(default)]
     pub guards: Vec<String>,
     /// The table has constraints with names.
     pub renames_constraints: bool,
 }
 
-/// A clause that is not for this tool, and why.
+/// Why pt-online-schema-change cannot be used, as a message.
 type Objection = &'static str;
 
-/// What the tool would be asked for, or why it is no tool for this statement; `None` when it is no ALTER TABLE.
-/// `text` is the statement's own, `session` the SET statements in force.
+/// The request for pt-online-schema-change, or why it cannot run this statement; `None` for anything but ALTER TABLE. `text` is
+/// the statement's SQL, and `session` the SET statements in force.
 pub(crate) fn table_copy(
     statement: &Statement,
     text: &str,
@@ -127,7 +124,7 @@ pub(crate) fn table_copy(
 }
 
 impl TableCopy {
-    /// What has to be accepted by name.
+    /// The conditions that the user must accept with `--accept` before this copy.
     pub fn conditions(&self) -> Vec<Condition> {
         let mut conditions = Vec::new();
         let mut add = |code: &str, text: &str| {
@@ -151,12 +148,12 @@ impl TableCopy {
         conditions
     }
 
-    /// Everything that the tool is given besides the way to log in. `load` is how many threads may run on the node
-    /// before it waits; at four times as many it gives up. `settings` are more variables of its session, as `name=value`.
+    /// The tool's command-line arguments, except for the login. It pauses at `load` running threads on the node, and gives up at
+    /// four times as many. `settings` are further session variables, as `name=value`.
     pub fn arguments(&self, new_table: &str, load: u64, settings: &[String]) -> Vec<String> {
         let settings: String = settings.iter().map(|setting| format!(",{}", setting.replace(',', r"\,"))).collect();
         let mut arguments: Vec<String> = [
-            // What stands in configuration files of the toolkit must not change what is done here; this goes first.
+            // Ignore the toolkit's configuration files. `--config` must be the first option.
             "--config",
             "/dev/null",
             "--alter",
@@ -164,7 +161,7 @@ impl TableCopy {
             "--execute",
             "--new-table-name",
             new_table,
-            // The run itself swaps the tables and clears away.
+            // The run swaps the tables and cleans up itself.
             "--no-swap-tables",
             "--no-drop-new-table",
             "--no-drop-triggers",
@@ -180,7 +177,7 @@ impl TableCopy {
             "copy_rows:1000:0.1",
             "--set-vars",
             &format!("lock_wait_timeout=5,max_statement_time=0{settings}"),
-            // It finds renames and keys by patterns, also in comments. The plan has read the clauses.
+            // The tool's own check finds renames and keys by pattern, even in comments. The plan has parsed the clauses already.
             "--no-check-alter",
             "--progress",
             "time,1",
@@ -197,7 +194,7 @@ impl TableCopy {
         arguments
     }
 
-    /// What stands for the copy in a plan. Run by hand, it would compare no values.
+    /// The command line that the plan shows for the copy. Run by hand, it would lack the run's comparison of values.
     pub fn command(&self) -> String {
         let unique = if self.adds_unique { "--no-check-unique-key-change " } else { "" };
         format!(
@@ -219,7 +216,7 @@ impl TableCopy {
         ["ins", "upd", "del"].map(|event| format!("{prefix}_{event}"))
     }
 
-    /// The table that SHOW CREATE TABLE has printed, and what the clauses make of it.
+    /// The table's model before and after the clauses. `table` is the output of SHOW CREATE TABLE.
     pub(crate) fn tables(&self, table: &str, settings: &Settings) -> Option<(Arc<Table>, Arc<Table>)> {
         let mut catalog = Catalog::new(settings.clone());
         let mut apply =
@@ -227,8 +224,7 @@ impl TableCopy {
         apply(table).zip(apply(&format!("ALTER TABLE {} {}", quote(&self.table), self.alter)))
     }
 
-    /// What is wrong with the copy's definition, both as SHOW CREATE TABLE prints them; `None` when it is the one that the
-    /// clauses make of the table.
+    /// How the copy's definition differs from the planned one; `None` if it matches. Both texts come from SHOW CREATE TABLE.
     pub fn misfit(&self, table: &str, copy: &str, settings: &Settings) -> Option<String> {
         let tree = crate::ddl::parse(copy, settings.dialect);
         let made = Catalog::new(settings.clone()).apply(&tree, copy, Some(&self.database)).after;
@@ -247,7 +243,7 @@ impl TableCopy {
     }
 }
 
-/// A word as a person would have to type it.
+/// Quotes a word for the shell where needed.
 pub(crate) fn shell_word(word: &str) -> String {
     let plain = |char: char| char.is_ascii_alphanumeric() || "-_=:.,/".contains(char);
     if !word.is_empty() && word.chars().all(plain) {
@@ -257,14 +253,14 @@ pub(crate) fn shell_word(word: &str) -> String {
     }
 }
 
-/// The tool waits while the node spends more of its time in flow control. Percent.
+/// The tool pauses while the node spends more than this percentage of its time in flow control.
 const MAX_FLOW_CONTROL: &str = "10";
-/// How long one chunk takes. A write from another node to a row of a chunk that is being copied ends the chunk (error 1213),
-/// and the tool tries it again as long as it was: at 0.2 s and 500 writes a second 100,000 rows took a minute in one run of
-/// two, and at this length 2.4 to 6.5 s in four. Its own default is 0.5 s.
+/// The target duration of a chunk. A write from another node to one of its rows aborts the chunk (error 1213), and the tool
+/// retries it at the same size. With 500 writes a second, 100,000 rows took a minute in one of two runs at 0.2 s, and 2.4 to 6.5
+/// s in four runs at this value. The tool's default is 0.5 s.
 const CHUNK_SECONDS: &str = "0.02";
 
-/// What is compared of a definition: what matters to rows, and nothing that two ways of writing it could show differently.
+/// A table's columns and keys as comparable lines: only what matters to rows, and nothing that depends on how it was written.
 fn shape(table: &Table) -> Vec<String> {
     // SHOW CREATE TABLE prints a member's characters of four bytes as `?`.
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
@@ -284,12 +280,12 @@ fn shape(table: &Table) -> Vec<String> {
     columns.chain(keys).collect()
 }
 
-/// Names that mean the same to the tool's DSN, to DBI, and to the tool's own patterns.
+/// Whether a name needs no escaping in the tool's DSN, in DBI, or in the tool's own patterns.
 fn is_plain(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
 }
 
-/// The clauses as they were written, without hints.
+/// The clauses as written, without ALGORITHM and LOCK.
 fn clauses(alter: &AlterTable, text: &str) -> String {
     let hint = |operation: &Operation| matches!(operation, Operation::Algorithm(_) | Operation::Lock(_));
     let written = alter.clauses.iter().filter(|clause| !hint(&clause.operation)).map(|clause| {
@@ -311,7 +307,7 @@ fn dropped_and_added(alter: &AlterTable) -> bool {
     })
 }
 
-/// Why a second table with triggers on the first does not end where the clause would.
+/// Why a trigger-based copy would not give the same result as this clause.
 fn objection(operation: &Operation) -> Option<Objection> {
     const RENAME: Objection = "A column's rename changes definitions only: send it as a statement of its own. The tool \
                                finds renames with a pattern, and loses the values when it misses one.";
@@ -352,7 +348,7 @@ fn objection(operation: &Operation) -> Option<Objection> {
     })
 }
 
-/// What stands against the table itself, before and after.
+/// Why the table's definition, before or after the change, rules out pt-online-schema-change.
 fn of_tables(before: &Table, after: &Table) -> Vec<Objection> {
     let mut found = Vec::new();
     if !before.is_innodb() || !after.is_innodb() {
@@ -373,7 +369,7 @@ fn of_tables(before: &Table, after: &Table) -> Vec<Objection> {
     found
 }
 
-/// Whether rows that the table takes could collide in this key of the copy.
+/// Whether rows that are valid in the original table could collide in this unique key of the copy.
 fn is_newly_unique(key: &Key, before: &Table, after: &Table) -> bool {
     if !matches!(key.kind, KeyType::Primary | KeyType::Unique) {
         return false;

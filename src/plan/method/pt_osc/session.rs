@@ -55,7 +55,7 @@ fn in_force(statement: &Statement, text: &str, session: &[String], dialect: Dial
         }
     };
     for sql in session {
-        // What else stands there reads into the user's variables, or is about transactions.
+        // Other session steps only read into user variables or concern transactions.
         if let Body::Set(assignments) = &parse(sql, dialect).body {
             follow(assignments, sql, false);
         }

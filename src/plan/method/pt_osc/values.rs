@@ -13,7 +13,7 @@ pub(crate) struct Values<'t> {
     pub(crate) after: &'t Table,
 }
 
-/// What a question for irregular values looks for.
+/// The description of a row check for values that a copy might convert differently from ALTER TABLE.
 pub(crate) fn irregular_values(column: &str) -> String {
     format!("values of `{column}` that only ALTER TABLE itself is known to convert or refuse")
 }
@@ -24,7 +24,7 @@ impl<'t> Values<'t> {
         self.before.columns.iter().filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
     }
 
-    /// The same without most of those that the statement leaves alone.
+    /// Like [`Self::pairs`], but skips most of the unchanged columns.
     fn changed(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
         self.before
             .columns
@@ -32,17 +32,17 @@ impl<'t> Values<'t> {
             .filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
     }
 
-    /// Those whose values are copied; the server computes the others.
+    /// The column pairs whose values are copied. The server computes the generated ones.
     fn copied(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
         self.pairs().filter(|(_, new)| new.generated.is_none())
     }
 
-    /// The places of the copied columns in the table, from 0.
+    /// The positions of the copied columns in the table, from 0.
     pub(crate) fn places(self) -> Vec<usize> {
         self.copied().filter_map(|(old, _)| self.before.column_index(old.id)).collect()
     }
 
-    /// The places of the key's columns and of those with ON UPDATE. Empty where no column has that.
+    /// The positions of the clustered key's columns and of the ON UPDATE columns. Empty without an ON UPDATE column.
     pub(crate) fn stamped_key(self) -> Vec<usize> {
         let stamped = || self.before.columns.iter().filter(|column| column.on_update_now);
         let key = self.key().map(|(_, column)| column).filter(|_| stamped().next().is_some());
@@ -55,8 +55,8 @@ impl<'t> Values<'t> {
         parts.filter_map(move |part| Some((part, self.before.column_by_id(part.column)?)))
     }
 
-    /// How many columns of the key bound the chunks, where not all do. The server reads no range of an ENUM, and one at the end
-    /// of the key adds few rows to a chunk.
+    /// How many leading key columns bound the chunks; `None` if all do. Trailing ENUMs are left out: the server does no range
+    /// scan on an ENUM, and they add few rows to a chunk.
     pub(crate) fn chunk_columns(self) -> Option<usize> {
         let key: Vec<_> = self.key().collect();
         let leading = key.iter().rposition(|(_, column)| column.data_type.base != BaseType::Enum)? + 1;
@@ -121,7 +121,7 @@ impl<'t> Values<'t> {
                 ));
             }
         }
-        // The other nodes would read a default in their own zone that the tool has printed in UTC.
+        // The tool would print a TIMESTAMP default in UTC, and the other nodes would read it in their own zone.
         let has_moment = |column: &Column| column.data_type.base == BaseType::Timestamp && is_moment(&column.default);
         if self.needs_utc() && (self.depend_on_zone() || self.before.columns.iter().any(has_moment)) {
             found.push(
@@ -132,7 +132,7 @@ impl<'t> Values<'t> {
         found
     }
 
-    /// The questions for rows on which a copy is not known to equal ALTER TABLE.
+    /// Row checks for values that the copy might store differently from ALTER TABLE.
     pub(crate) fn irregular(self) -> Vec<LateCheck> {
         let mut checks = Vec::new();
         for (old, new) in self.copied() {
@@ -151,7 +151,7 @@ impl<'t> Values<'t> {
         checks
     }
 
-    /// The questions for computed texts that were cut in the copy of this name. ALTER TABLE fails on them, and the tool goes on.
+    /// Row checks for generated strings that were truncated in the table `copy`. ALTER TABLE fails on them, but the tool goes on.
     pub(crate) fn cut(self, copy: &str) -> Vec<LateCheck> {
         let mut table = self.after.clone();
         copy.clone_into(&mut table.name);
@@ -182,11 +182,11 @@ impl<'t> Values<'t> {
         unchanged(&column.id) && column.generated.iter().flat_map(|generated| &generated.columns).all(reads)
     }
 
-    /// The query that proves a copy, and the columns that it compares. It returns two rows, which must be equal but for their
-    /// first value: the number of rows and a checksum of each column, of what ALTER TABLE makes of `table` and of what `copy`
-    /// holds. Each value counts together with the key of its row.
+    /// The query that verifies a copy, and the columns that it compares. It returns a row count and a checksum for each column,
+    /// twice: for what ALTER TABLE would make of `table`, and for `copy`. The two rows must be equal after their first value.
+    /// Each value is hashed together with its row's key.
     pub(crate) fn checksums(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
-        // What is computed in another way, or from other values, has nothing to be compared with.
+        // Skip generated columns whose expression or inputs change: the old table has no value to compare them with.
         let compared = self
             .pairs()
             .filter(|(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new));
@@ -217,8 +217,8 @@ fn is_moment(default: &ColumnDefault) -> bool {
     matches!(default, ColumnDefault::Literal(text) if text.contains(|char| matches!(char, '1'..='9')))
 }
 
-/// Whether the tool gets a value of the key back as it has read it, and the server finds it in the index (3.2.1 on 10.11.19;
-/// `tests/live/copy.rs`). A FLOAT loses digits on the way.
+/// Whether a key column can bound the tool's chunks: its values survive the round trip through the tool, and the server finds
+/// them in the index (3.2.1 on 10.11.19; `tests/live/copy.rs`). A FLOAT loses digits on the way.
 fn bounds_chunks(part: &KeyPart, column: &Column) -> bool {
     use BaseType as T;
     let base = &column.data_type.base;
