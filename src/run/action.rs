@@ -1,112 +1,63 @@
-//! What the machine asks for, and the answers that it gets.
+//! The actions that the run's state machine asks the engine for, and their answers.
 
 use super::Direction;
 
-/// One thing that the engine does. Nodes are numbers into the plan's list of nodes, statements are numbers into the
-/// pass.
+/// One thing that the engine does. `node` is an index into the plan's nodes, and `statement` an index into the pass, both from 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Looks at every node and every balancer. Changes nothing.
     Survey,
     /// Lets some time pass, in milliseconds, before looking again.
     Pause {
-        /// How long.
         millis: u64,
-        /// What is waited for, in a sentence.
+        /// What the run is waiting for, in a sentence.
         why: String,
     },
     /// Waits while the run is paused, held, or outside its window. All nodes serve. Changes nothing.
     Checkpoint(Before),
-    /// Sets `slave_type_conversions` on every node.
+    /// Opens the conversion window: sets `slave_type_conversions` on every node.
     OpenWindow,
-    /// Gives every node the value back that it had.
+    /// Restores each node's earlier `slave_type_conversions`.
     CloseWindow,
-    /// Makes the triggers that refuse, on every node, what only one of two schemas can hold.
+    /// Creates the guard triggers on every node. They reject values that only one of the two schemas can hold.
     Guard,
-    /// Removes them from every node.
+    /// Drops the guard triggers from every node.
     Unguard,
-    /// Makes the triggers on that node which name what only changed nodes have.
-    Shield {
-        /// The node.
-        node: usize,
-    },
-    /// Looks whether the cluster can spare the node now: the checks of the stage before each node. Changes nothing.
-    Preflight {
-        /// The node.
-        node: usize,
-    },
+    /// Creates a node's local guard triggers: those that name new columns, and so can exist only on a node that has changed.
+    Shield { node: usize },
+    /// Runs the preflight checks for taking this node out of service now. Changes nothing.
+    Preflight { node: usize },
     /// Takes the node out of every balancer and proves that no session of a client is left on it.
-    Drain {
-        /// The node.
-        node: usize,
-    },
+    Drain { node: usize },
     /// Sets `wsrep_desync=ON` on the node.
-    Desync {
-        /// The node.
-        node: usize,
-    },
+    Desync { node: usize },
     /// Sends the statement in RSU while a gate holds it, and proves that RSU began.
-    Begin {
-        /// The node.
-        node: usize,
-        /// The statement's place in the pass.
-        statement: usize,
-        /// The statement or its inverse.
-        direction: Direction,
-    },
-    /// Opens the gate and waits for the statement's end.
-    Release {
-        /// The node.
-        node: usize,
-        /// The statement's place in the pass.
-        statement: usize,
-        /// The statement or its inverse.
-        direction: Direction,
-    },
+    Begin { node: usize, statement: usize, direction: Direction },
+    /// Releases the gate (the metadata lock that holds the RSU statement), and waits for the statement to finish.
+    Release { node: usize, statement: usize, direction: Direction },
     /// Ends a statement that is held by the gate or runs on the node.
-    Kill {
-        /// The node.
-        node: usize,
-    },
+    Kill { node: usize },
     /// Reads the fingerprint of the pass's objects on the node. Changes nothing.
-    Compare {
-        /// The node.
-        node: usize,
-    },
+    Compare { node: usize },
     /// Waits for an empty receive queue, sets `wsrep_desync=OFF` and waits for Synced.
-    CatchUp {
-        /// The node.
-        node: usize,
-    },
-    /// Gives the node back to every balancer and sees that it serves.
-    Admit {
-        /// The node.
-        node: usize,
-    },
-    /// The writer is back: moves the clients that went to this standby back to it. The standby is out of rotation for a moment.
-    HandBack {
-        /// The standby.
-        node: usize,
-    },
-    /// Lets the node serve for the time of the policy before the next one is taken out.
-    Settle {
-        /// The node that has just come back.
-        node: usize,
-    },
-    /// Waits until nothing on any node could hold the statement up once it is sent.
+    CatchUp { node: usize },
+    /// Puts the node back in rotation in every balancer, and checks that it serves.
+    Admit { node: usize },
+    /// Moves the clients of this standby back to the writer, which has returned. The standby is out of rotation for a moment.
+    HandBack { node: usize },
+    /// Lets a node that has just returned serve for the policy's `settle` time, before the next one is drained.
+    Settle { node: usize },
+    /// Waits until no node has a lock or session that would block a statement sent to all nodes.
     Clear,
-    /// Sends the statement to the whole cluster. An inverse that would do more than index work at most is refused
-    /// ([`FaultKind::Refused`](super::FaultKind::Refused)), and has changed nothing then.
-    Toi {
-        /// The statement or its inverse.
-        direction: Direction,
-    },
-    /// Has a tool fill a second table with the new definition, and sees that the copy is whole and in step.
+    /// Sends the statement or its inverse in TOI. An inverse that needs more than index work is refused
+    /// ([`FaultKind::Refused`](super::FaultKind::Refused)) and changes nothing.
+    Toi { direction: Direction },
+    /// Fills the copy (a pt-osc table or shadow columns), and checks that it is complete and in sync.
     Copy,
     /// Swaps the table and its copy on the whole cluster, in one statement.
     Swap,
-    /// Runs the row changes of the pass on one node in service. A mark in each transaction says that it has run, so this may be
-    /// repeated at any time.
+    /// Runs the row changes of the pass on one node in service. Each transaction also records that it has run, so the action can
+    /// be repeated at any time.
     ChangeRows,
     /// Removes what a copy has left: the tool's sessions and triggers, the copy that was not swapped in, or the table that
     /// was swapped out.
@@ -118,14 +69,14 @@ pub enum Action {
 pub enum Before {
     /// A statement for all nodes, a row change, or the filling of a copy.
     Statement,
-    /// The turn of this node.
+    /// The RSU work on this node, from its drain to its return.
     Node(usize),
     /// The swap of a copy.
     Swap,
 }
 
 impl Action {
-    /// Whether it changes anything, so that the intent must be in the journal first.
+    /// Whether the action changes the cluster, so that the intent must be journalled first.
     pub fn changes(&self) -> bool {
         !matches!(
             self,
@@ -139,7 +90,7 @@ impl Action {
         )
     }
 
-    /// Whether it can be broken off without leaving anything that the state does not show.
+    /// Whether the action can be cancelled without leaving anything that the state does not show.
     pub(crate) fn can_be_cancelled(&self) -> bool {
         matches!(
             self,
@@ -156,7 +107,7 @@ impl Action {
         )
     }
 
-    /// The node that it is about; `None` where that is no single one.
+    /// The single node that the action concerns, if there is one.
     pub fn node(&self) -> Option<usize> {
         match self {
             Self::Shield { node }
@@ -175,7 +126,7 @@ impl Action {
         }
     }
 
-    /// Its name in the journal and in messages.
+    /// The action's name in the journal and in messages.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Survey => "survey",
@@ -207,14 +158,14 @@ impl Action {
     }
 }
 
-/// What a survey saw of one node. Unknown is an answer: what could not be read is `None`, and is never taken for good.
+/// What a survey saw of one node. What could not be read is `None`, and never counts as healthy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
     /// Why the node could not be asked, in a sentence that names it; `None` when it answered.
     pub unreachable: Option<String>,
     /// The node belongs to the primary component, and accepts statements.
     pub primary: bool,
-    /// As far as it knows, all expected members are in that component with it.
+    /// The node sees all expected members in the primary component.
     pub complete: bool,
     /// `wsrep_local_state` is 4.
     pub synced: bool,
@@ -222,69 +173,67 @@ pub struct Seen {
     pub desync: bool,
     /// Every balancer that knows the node sends it new sessions. True where there is no balancer.
     pub serving: bool,
-    /// What the balancers held for it before a drain is remembered, and was not put back: it may yet be drained by an order
-    /// that was given and does not show.
+    /// The node's balancer settings from before a drain are saved, and not yet restored. A drain that was ordered but does not
+    /// show yet may still take effect.
     pub remembered: bool,
-    /// What runs there on the pass's objects, in words: a statement of this run or of others, also one that has reached
-    /// other nodes and not come to its end here.
+    /// Describes a statement that is still running on the pass's objects on this node: one of this run or of anyone else,
+    /// including one that other nodes have already finished.
     pub busy: Option<String>,
     /// The fingerprint of the pass's objects.
     pub schema: Option<String>,
     /// `@@GLOBAL.slave_type_conversions`.
     pub conversions: Option<String>,
-    /// That value is the one of the pass's conversion window.
+    /// `slave_type_conversions` has the value that the pass's conversion window needs.
     pub windowed: bool,
-    /// The triggers that the pass needs are there.
+    /// The guard triggers that every node needs exist on this node.
     pub guarded: bool,
-    /// Those that it needs by itself are there.
+    /// The local guard triggers, which only a changed node can have, exist on this node.
     pub shielded: bool,
-    /// A value that would not survive a conversion window, in words.
+    /// Describes a stored value that would not survive the conversion window.
     pub misfit: Option<String>,
     /// The copy of this pass has been swapped in, and the old table is still there.
     pub swapped: bool,
 }
 
-/// What became of [`Action::Begin`].
+/// The outcome of [`Action::Begin`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Begun {
     /// RSU is in force and the statement waits at the gate.
     Proven,
     /// The statement came to its end before the gate could hold it; RSU was in force meanwhile.
     Ended,
-    /// RSU is not in force, or something on the node holds the statement up. It was ended and changed nothing.
+    /// RSU did not begin, or something on the node blocked the statement. The statement was killed and changed nothing.
     Stopped(super::Fault),
 }
 
-/// What became of an action.
+/// The outcome of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It is in force, and was seen to be.
+    /// The action took effect, and that was verified.
     Done,
-    /// The run has waited at a checkpoint. What it saw before is out of date.
+    /// The run has waited at a checkpoint, so its earlier observations are stale.
     Waited,
-    /// What a survey saw.
     Survey {
-        /// One entry a node.
+        /// One entry for each node.
         seen: Vec<Seen>,
-        /// How long it took. A node that does not answer makes it slow.
+        /// How long the survey took. A node that does not answer makes it slow.
         millis: u64,
     },
-    /// What a comparison read.
+    /// The fingerprint that [`Action::Compare`] read.
     Fingerprint(String),
-    /// How a statement began.
     Begun(Begun),
-    /// It is not in force, and nothing of it is left.
+    /// The action failed, and did not take effect.
     Failed(super::Fault),
-    /// It is unknown whether it is in force.
+    /// It is unknown whether the action took effect.
     Unsure(String),
-    /// It was broken off because the machine asked for it.
+    /// The action was cancelled at the machine's request.
     Cancelled,
 }
 
-/// An answer to the machine.
+/// An event that drives the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The beginning.
+    /// Starts the run.
     Start,
     /// The answer to the command of that number. Late and repeated ones are ignored.
     Answer(u64, Answer),
@@ -297,9 +246,8 @@ pub enum Input {
 /// An action to do now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// Its number; the answer carries it.
+    /// The command's number, which its answer carries.
     pub id: u64,
-    /// What to do.
     pub action: Action,
 }
 
@@ -308,8 +256,7 @@ pub struct Command {
 pub enum Effect {
     /// Put the state into the journal when the action changes something, then do the action, then answer.
     Do(Command),
-    /// Break the running command of that number off; its answer is still awaited.
+    /// Cancel the running command of that number. Its answer is still awaited.
     Cancel(u64),
-    /// The run is over.
     End(super::Ending),
 }

@@ -8,25 +8,23 @@ use super::{Action, Before, Direction, Extent, Goal, Place, RunPlan, State};
 /// How long a run waits before it looks again at nodes that are not ready, in milliseconds.
 const PAUSE_MILLIS: u64 = 500;
 
-/// What comes next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// An action.
     Do(Action),
-    /// The pass is complete on every node; the next one begins.
+    /// The pass is complete on every node, so go on to the next pass.
     Turn,
     /// Nothing is left to do, or nothing can be done.
     End,
 }
 
-/// The next action.
+/// Chooses the next action from the state alone.
 pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
     let Some(pass) = plan.passes.get(state.pass) else { return Next::End };
     if state.now.stuck || (state.goal == Goal::Stop && !state.touched) {
         return Next::End;
     }
     let away = state.away();
-    // Two nodes take writes until this is done, so nothing is looked at first after the writer's return.
+    // Hand clients back to the writer without a survey first: until that is done, two nodes take writes.
     let writer_is_back = state.now.surveyed || plan.writer.is_some() && state.now.settling == plan.writer;
     if let (Some(node), None, true, false) =
         (state.nodes.iter().position(|node| node.stands_in), away, writer_is_back, state.now.stranded)
@@ -56,10 +54,11 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
     }
 }
 
-/// The checkpoint that comes before an action, where the run can wait for any time. What puts something right has none: a node
-/// that is away, a lost guard, or a node that has ignored a statement in TOI.
+/// The checkpoint, if any, at which the run may wait indefinitely before `action`. Repairs have none: returning a node to
+/// service, restoring a lost guard, or fixing a node that ignored a TOI statement.
 ///
-/// The checks before a step have one too. So they are not made hours early, and a pause that comes during them still counts.
+/// The checks before a step have a checkpoint too. So they are not made hours early, and a pause requested during them still
+/// counts.
 fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> {
     if state.now.passed_checkpoint || state.goal == Goal::Stop || state.away().is_some() {
         return None;
@@ -80,7 +79,7 @@ fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> 
     }
 }
 
-/// A node that is out of rotation, or desynced, comes before everything else.
+/// The next action for a node that is out of rotation or desynced. Finishing it comes before everything else.
 fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
     let it = &state.nodes[node];
     if let Some(flight) = &state.flight {
@@ -90,7 +89,7 @@ fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
             Action::Release { node: flight.node, statement: flight.statement, direction: flight.direction }
         };
     }
-    // What was run last is looked at before anything else is done to the node.
+    // Verify the schema after the last statement before doing anything else to the node.
     if !it.compared {
         return Action::Compare { node };
     }

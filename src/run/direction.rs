@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
-    /// The statement of the plan, or a later version.
+    /// Apply the plan's statement, or upgrade to a later version.
     Forward,
-    /// The statement's inverse, or an earlier version.
+    /// Apply the statement's inverse, or go back to an earlier version.
     Back,
 }

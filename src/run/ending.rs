@@ -18,16 +18,15 @@ pub enum Outcome {
     Refused,
     /// Something could not be seen, and nothing was touched.
     Unobservable,
-    /// It failed, and everything is as before.
+    /// The run failed, and everything is as before.
     Undone,
-    /// It stopped half-way in a safe place.
+    /// The run stopped half-way in a safe state, and can be resumed.
     Resumable,
-    /// A person must look.
+    /// A schema or the outcome of a step is not understood, so a person must look.
     Unknown,
 }
 
 impl Outcome {
-    /// The exit code of the program.
     pub fn code(self) -> ExitCode {
         match self {
             Self::Done | Self::RolledBack => ExitCode::Done,
@@ -51,7 +50,7 @@ impl Outcome {
         }
     }
 
-    /// Whether nothing of the run is left to be done: the run is history.
+    /// Whether the run is closed, with nothing left to resume or decide.
     pub(crate) fn is_final(self) -> bool {
         !matches!(self, Self::Resumable | Self::Unknown)
     }
@@ -70,21 +69,19 @@ impl Outcome {
     }
 }
 
-/// The end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ending {
-    /// How it ended.
     pub outcome: Outcome,
     /// What went wrong; empty when nothing did.
     pub text: String,
     /// The number and the SQL state of the server's error, where one is the cause.
     #[serde(skip)]
     pub error: Option<(u16, String)>,
-    /// What is not as it was found, one sentence each. Empty when everything is.
+    /// What the run has left changed on the cluster, one sentence each.
     pub left: Vec<String>,
 }
 
-/// Reads the ending off the state.
+/// Derives the outcome and the closing message from the final state.
 pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
     let left = left_behind(plan, state);
     let (text, error) = state.fault.clone().map(|fault| (fault.text, fault.error)).unwrap_or_default();
@@ -99,14 +96,14 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
         && state.flight.is_none();
     let complete = match plan.passes.get(state.pass) {
         None => true,
-        // The last look must have covered every node, and found nothing that a run would stop for.
+        // The last survey must have covered every node, and found no reason to stop.
         Some(pass) => {
             state.now.sound
                 && state.pass + 1 == plan.passes.len()
                 && state.nodes.iter().all(|node| node.done == pass.statements.len())
         }
     };
-    // Who asked to stop when everything was done already has lost nothing; who asked to undo it, and could not, has.
+    // An interrupt after all work was done still counts as success. A rollback that failed does not.
     let undisturbed = state.fault.as_ref().is_none_or(|fault| fault.kind == FaultKind::Interrupted);
     if home && complete && undisturbed {
         return Outcome::Done;
@@ -121,7 +118,7 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
         return Outcome::Resumable;
     }
     if state.now.without_record && !state.touched {
-        // What is wrong may be what the run has left.
+        // With no step in the journal, the fault may be something that the earlier process left behind.
         return Outcome::Unknown;
     }
     match fault.kind.untouched() {

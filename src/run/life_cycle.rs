@@ -25,12 +25,12 @@ pub enum RunKind {
     Calibrate,
     /// `schema apply` where files are only recorded, as with `--baseline`.
     Record,
-    /// A later version of this program wrote it.
+    /// A kind that a later release wrote into the journal.
     Other,
 }
 
 impl RunKind {
-    /// They change nothing themselves, so nothing is left to be done when their process dies.
+    /// The kinds of run that change nothing themselves, so that nothing is left to do when their process dies.
     pub(crate) const HARMLESS: [Self; 4] = [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record];
 
     /// The command that continues such a run after it has stopped.
@@ -47,35 +47,34 @@ impl RunKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RunState {
-    /// It has not recorded an end. Its process may have died.
+    /// The run has not recorded an end. Its process may have died.
     #[default]
     Running,
-    /// It stopped half-way, and can be resumed.
+    /// The run stopped half-way, and can be resumed.
     Stopped,
-    /// It stopped, and the outcome of a step is unknown.
+    /// The run stopped, and the outcome of a step is unknown.
     Unknown,
-    /// It did what was planned.
     Done,
-    /// It was taken back, because the user asked for it.
+    /// The run was rolled back at the user's request.
     RolledBack,
     /// A precondition did not hold, and nothing was changed.
     Refused,
     /// Something could not be seen, and nothing was changed.
     Unobservable,
-    /// It failed, and everything is as before.
+    /// The run failed, and everything is as before.
     Undone,
     /// A migration tool or a calibration failed.
     Failed,
-    /// A person closed it by hand.
+    /// A person closed the run with `schema abort --forget`.
     Forgotten,
-    /// Its process died, and left nothing to be done. Only a report says so; the journal still has `running`.
+    /// The run's process died, and left nothing to do. Only reports use this state; the journal still has `running`.
     CutOff,
-    /// A later version of this program wrote it.
+    /// A state that a later release wrote into the journal.
     Other,
 }
 
 impl RunState {
-    /// Something is left to be done or decided.
+    /// The states in which something is left to do or decide.
     pub(crate) const OPEN: [Self; 3] = [Self::Running, Self::Stopped, Self::Unknown];
 }
 
@@ -105,14 +104,14 @@ impl fmt::Display for RunState {
     }
 }
 
-/// Reads a word of the journal.
+/// Parses a kind as the journal stores it.
 impl From<&str> for RunKind {
     fn from(word: &str) -> Self {
         serde_json::from_value(word.into()).unwrap_or(Self::Other)
     }
 }
 
-/// Reads a word of the journal.
+/// Parses a state as the journal stores it.
 impl From<&str> for RunState {
     fn from(word: &str) -> Self {
         serde_json::from_value(word.into()).unwrap_or(Self::Other)

@@ -1,4 +1,4 @@
-//! (state, input) to (state, effects).
+//! The state machine of a run: from a state and an input to a new state and effects.
 
 use super::decide::{Next, next};
 use super::ending::ending;
@@ -11,13 +11,13 @@ use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind,
 /// How often a statement is begun on a node before the run gives up.
 const ATTEMPTS: u32 = 5;
 
-/// How often one step may be taken without bringing any node further. Something undoes it then.
+/// How often one step may repeat without any node making progress. Beyond that, something must be undoing it.
 const REPEATS: usize = 25;
 
-/// What the pause after a kill is for.
+/// The reason shown for the pause after a kill.
 const KILLED: &str = "The statement was killed.";
 
-/// A run.
+/// The state machine of one run. It does no I/O: the engine carries out its effects.
 #[derive(Clone, Debug)]
 pub struct Machine {
     plan: RunPlan,
@@ -26,28 +26,26 @@ pub struct Machine {
     pending: Option<Command>,
     count: u64,
     over: bool,
-    /// Nothing had been changed before the pending command.
+    /// The run had changed nothing before the pending command.
     untouched: bool,
 }
 
 impl Machine {
-    /// A run that begins, or one that is taken over from the journal.
+    /// A machine for a new run, or for one that is taken over from the journal.
     pub fn new(plan: RunPlan, state: State) -> Self {
         Self { plan, state, pending: None, count: 0, over: false, untouched: true }
     }
 
-    /// What is known and wanted now. With the effects of [`Machine::step`] at hand this is what the journal must
-    /// hold before they are carried out.
+    /// The current state. After [`Machine::step`], the journal must hold it before the effects are carried out.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// The plan as the machine sees it.
     pub fn plan(&self) -> &RunPlan {
         &self.plan
     }
 
-    /// Takes an input in.
+    /// Processes one input, and returns what the engine must do next.
     pub fn step(&mut self, input: Input) -> Vec<Effect> {
         if self.over {
             return Vec::new();
@@ -60,7 +58,7 @@ impl Machine {
                     self.learn(&command.action, answer);
                     self.advance()
                 }
-                // Late, or repeated: the machine has gone on and knows better.
+                // Ignore a late or repeated answer: the machine has moved on.
                 other => {
                     self.pending = other;
                     Vec::new()
@@ -81,7 +79,8 @@ impl Machine {
         self.state.stop_for(Fault::new(FaultKind::Interrupted, cause));
         match &self.pending {
             Some(Command { id, action: Action::Pause { .. } }) => {
-                // A run that stops still waits for the node that it has out of rotation; who asks once more does not.
+                // After the first interrupt the run still waits for its drained node to return. A second interrupt ends that
+                // wait.
                 self.state.now.waited = if stopping { u64::MAX } else { 0 };
                 vec![Effect::Cancel(*id)]
             }
@@ -121,7 +120,7 @@ impl Machine {
         }
     }
 
-    /// Stops a run that takes the same step again and again. Waiting has a limit of its own: the plan's patience.
+    /// Whether `action` has repeated too often without progress; if so, stops the run. Waits are limited by `patience` instead.
     fn goes_round(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
         let waits =
@@ -156,7 +155,8 @@ impl Machine {
             Action::Admit { node } | Action::HandBack { node } => state.nodes[*node].place = Place::Leaving,
             Action::Desync { node } => state.nodes[*node].desynced = true,
             Action::Begin { node, statement, direction } => {
-                // What names a column goes before the column does, and whether it goes or not.
+                // An inverse first drops the node's local guards, which name the new column. They are gone even if the inverse
+                // fails.
                 state.nodes[*node].shielded &= *direction == Direction::Forward;
                 state.flight = Some(Flight { node: *node, statement: *statement, direction: *direction });
             }
@@ -171,7 +171,7 @@ impl Machine {
             (_, Answer::Unsure(_)) if matches!(action, Action::Admit { .. } | Action::CloseWindow) => {
                 self.stick(format!("It is unknown whether the step `{}` took effect.", action.name()));
             }
-            // Whatever it was: look.
+            // Any other action with an unknown outcome is settled by a survey.
             (_, Answer::Unsure(_)) => {
                 state.now.unsure += 1;
                 if matches!(action, Action::Kill { .. }) {
@@ -194,7 +194,7 @@ impl Machine {
             (Action::Checkpoint(_), Answer::Waited | Answer::Cancelled) => {
                 let now = &mut state.now;
                 (now.surveyed, now.cleared, now.passed_preflight) = (false, false, None);
-                // A run may wait any number of times.
+                // Reset the count of repeated steps: a run may wait any number of times.
                 now.steps.0.clear();
             }
             (Action::Compare { node }, Answer::Fingerprint(schema)) => self.compared(*node, schema),
@@ -209,28 +209,29 @@ impl Machine {
                 state.flight = None;
                 state.nodes[*node].compared = false;
                 let already_back = state.goal == Goal::Back;
-                // Clients did not leave the node: nothing speaks against the schema.
+                // A refusal means that clients did not leave the node. The schema change is sound, so stop instead of rolling
+                // back.
                 let waits = fault.kind == FaultKind::Refused;
                 state.blame(fault);
                 if state.goal != Goal::Stop {
                     state.goal = if already_back || waits { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
                 }
             }
-            // The end may have come before the kill: the survey finds out, and forgets the flight.
+            // The statement may have finished before the kill. The next survey finds out, and clears `flight`.
             (Action::Release { .. }, Answer::Cancelled) => state.now.surveyed = false,
             (Action::Kill { .. }, Answer::Done | Answer::Cancelled) => {
                 state.now.surveyed = false;
                 state.now.pause = Some(KILLED.to_owned());
             }
             (Action::ChangeRows, Answer::Done) => {
-                // Definitions are as they were.
+                // Row changes leave definitions alone, so every fingerprint in the chain is the same.
                 let statements = self.plan.passes[state.pass].statements.len();
                 let before = state.chain[0].clone();
                 state.chain.fill(before);
                 state.nodes.iter_mut().for_each(|node| node.done = statements);
             }
             (action, Answer::Done) => done(state, action),
-            // What it has left is looked at, and removed.
+            // Survey what the cancelled action has left, so that it can be cleaned up.
             (Action::Copy | Action::ChangeRows, Answer::Cancelled) => state.now.surveyed = false,
             (
                 Action::Drain { .. }
@@ -268,7 +269,7 @@ impl Machine {
         }
     }
 
-    /// A statement came to a good end on a node.
+    /// Records that a statement or its inverse succeeded on a node.
     fn ran(&mut self, node: usize, statement: usize, direction: Direction) {
         let state = &mut self.state;
         state.flight = None;
@@ -280,7 +281,7 @@ impl Machine {
         };
     }
 
-    /// The schema of a node must be the one that the statements so far make of it.
+    /// Checks a node's fingerprint against the one expected for its number of statements. The first node to get there sets it.
     fn compared(&mut self, node: usize, schema: String) {
         let state = &mut self.state;
         let done = state.nodes[node].done;
@@ -291,7 +292,8 @@ impl Machine {
                 Some(format!("The schema on node {name} is not the one that the statements so far produce."))
             }
             Some(_) => None,
-            // The first node that gets here: it must have changed if the statement changes anything.
+            // No fingerprint is expected yet for the first node. Its schema must at least have changed, if the statement must
+            // show.
             None if done > 0
                 && self.plan.passes[state.pass].statements[done - 1].must_show
                 && state.chain[done - 1].as_ref() == Some(&schema) =>
@@ -324,8 +326,7 @@ impl Machine {
         }
         state.method.steps().failed(action, &fault, &self.plan.passes[state.pass]);
         match action {
-            // The node may be on its way out or not: it is put back into service either way. Some of the triggers may be there: they go before
-            // the run ends.
+            // Stopping cleans up: a half-drained node is put back in rotation, and guard triggers that exist are dropped.
             Action::Drain { .. } | Action::Clear | Action::Preflight { .. } | Action::Guard | Action::OpenWindow => {
                 state.stop_for(fault)
             }
@@ -343,7 +344,7 @@ impl Machine {
                 state.now.surveyed = false;
             }
             Action::Toi { direction: Direction::Back } if fault.kind == FaultKind::Refused => {
-                // It has changed nothing. Perhaps the nodes can go back one by one.
+                // The refused inverse has changed nothing. A rollback node by node may still be possible.
                 state.now.surveyed = false;
                 if state.goal == Goal::Back && roll_back_or_stop(&self.plan, state) == Goal::Stop {
                     state.stop_for(fault);
@@ -352,7 +353,8 @@ impl Machine {
             Action::Toi { .. } => {
                 state.blame(fault);
                 state.now.surveyed = false;
-                // Some nodes may hold it all the same: the survey finds out, and whether the rollback is open.
+                // Some nodes may have applied the statement despite the error. The survey finds out, and whether it can be rolled
+                // back.
                 state.goal = if state.goal == Goal::Forward { Goal::Back } else { Goal::Stop };
             }
             _ => {
@@ -368,7 +370,7 @@ impl Machine {
     }
 }
 
-/// An action is in force.
+/// Updates the state for an action that has succeeded.
 fn done(state: &mut State, action: &Action) {
     state.method.steps().done(action);
     match action {
@@ -376,7 +378,7 @@ fn done(state: &mut State, action: &Action) {
         Action::Preflight { node } => state.now.passed_preflight = Some(*node),
         Action::Drain { node } => {
             state.nodes[*node].place = Place::Out;
-            // It took its time: somebody may have changed the schema, and another node may be gone.
+            // A drain takes time, so survey again: somebody may have changed the schema, or another node may be gone.
             state.now.surveyed = false;
         }
         Action::CatchUp { node } => state.nodes[*node].desynced = false,
@@ -400,7 +402,7 @@ fn done(state: &mut State, action: &Action) {
         Action::Shield { node } => state.nodes[*node].shielded = true,
         Action::Clear => state.now.cleared = true,
         Action::Toi { .. } | Action::Swap | Action::Tidy => state.now.surveyed = false,
-        // It took long: the checks from before the first step are repeated before the swap.
+        // A copy takes long, so the survey and the wait for blockers are repeated before the swap.
         Action::Copy => (state.now.cleared, state.now.surveyed) = (false, false),
         _ => {}
     }

@@ -8,13 +8,10 @@ use crate::plan::Method;
 /// The state of the one method that a pass has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MethodState {
-    /// One statement for all nodes at once.
     Toi(Toi),
-    /// Node by node.
     Rsu(Rsu),
     /// A copy of a table or of columns, and a swap.
     Copy(Copying),
-    /// Row changes.
     Rows(Rows),
 }
 
@@ -22,7 +19,7 @@ pub enum MethodState {
 pub struct Toi {
     /// What was sent last, or was about to be: the statement or its inverse.
     pub(super) sent: Option<Direction>,
-    /// The server's reply to it, until a survey has seen its effect.
+    /// The server's reply to `sent`, until a survey has seen its effect.
     pub(super) reply: Option<Reply>,
     /// The server has refused the inverse as too expensive for TOI.
     pub(super) expensive: bool,
@@ -30,17 +27,17 @@ pub struct Toi {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rsu {
-    /// The conversion window.
+    /// How far the conversion window is open on the nodes.
     pub(super) window: Extent,
-    /// The window could not be opened again. Only this process knows it.
+    /// Opening the conversion window has failed. This is not journalled.
     pub(super) window_failed: bool,
-    /// The triggers that all nodes get.
+    /// How many of the guard triggers for all nodes exist.
     pub(super) guards: Extent,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Copying {
-    /// The copy with its triggers. It is whole while they keep it in step.
+    /// How much of the copy exists. `Whole`: it is filled, and its triggers keep it in sync.
     pub(super) copy: Extent,
     /// The reply to the swap; `None` before it is sent, and after it has failed.
     pub(super) swap: Option<Reply>,
@@ -81,48 +78,47 @@ impl MethodState {
         }
     }
 
-    /// The conversion window of a roll.
+    /// How far the conversion window is open; `Nothing` outside RSU.
     pub fn window(self) -> Extent {
         if let Self::Rsu(rsu) = self { rsu.window } else { Extent::Nothing }
     }
 
-    /// The triggers of a roll.
+    /// How many of the guard triggers exist; `Nothing` outside RSU.
     pub fn guards(self) -> Extent {
         if let Self::Rsu(rsu) = self { rsu.guards } else { Extent::Nothing }
     }
 
-    /// The copy of a table or of columns.
+    /// How much of a table copy or of shadow columns exists.
     pub fn copy(self) -> Extent {
         if let Self::Copy(copying) = self { copying.copy } else { Extent::Nothing }
     }
 
-    /// The same without a window and guards, so that a survey does not look for them.
+    /// This state without its conversion window and guards, so that a survey does not look for them.
     #[must_use]
     pub(crate) fn unguarded(self) -> Self {
         if let Self::Rsu(_) = self { Self::Rsu(Rsu::default()) } else { self }
     }
 }
 
-/// How much there is on the nodes of something that does not stay. The journal holds whether there is anything.
+/// How much of a temporary thing (conversion window, guards, copy) exists on the nodes. The journal stores only whether any may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "bool", into = "bool")]
 pub enum Extent {
-    /// Nothing.
     #[default]
     Nothing,
-    /// Something, or it was about to be there.
+    /// Some of it may exist, or was about to be created.
     Part,
-    /// All of it, on every node that needs it.
+    /// All of it exists, on every node that needs it.
     Whole,
 }
 
 impl Extent {
-    /// Whether there may be anything.
+    /// Whether any of it may exist on the nodes.
     pub(crate) fn is_there(self) -> bool {
         self != Self::Nothing
     }
 
-    /// It may have changed since it was looked at.
+    /// Downgrades `Whole` to `Part`, because something may have changed since the last survey.
     pub(super) fn doubt(&mut self) {
         *self = (*self).min(Self::Part);
     }

@@ -1,4 +1,4 @@
-//! A run that has not ended, for everybody who comes upon it.
+//! An unfinished run, as other commands find and describe it.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -8,61 +8,57 @@ use super::pacing::Wait;
 use super::standing::Standing;
 use crate::failure::Failure;
 
-/// Whether somebody is at work on a run.
+/// Whether a run's process is still working on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Life {
-    /// Its process holds the lease, and its heartbeat was seen to move.
+    /// The process holds the lease, and its heartbeat was seen to advance.
     Alive,
-    /// Its process died, or has lost the lease.
+    /// The process died, or has lost the lease.
     Dead,
-    /// It ended half-way and gave the lease back.
+    /// The process stopped half-way, and released the lease.
     Stopped,
 }
 
-/// A run that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OpenRun {
-    /// Its id.
     pub run: String,
-    /// Its command.
     pub kind: RunKind,
-    /// Running, stopped or unknown.
+    /// One of the open states: running, stopped or unknown.
     pub state: RunState,
-    /// What it does, in a line.
+    /// The run's title, in one line.
     pub title: String,
-    /// Who runs it, or did.
+    /// The process that runs it, or ran it.
     pub holder: String,
-    /// When it began, UTC.
+    /// When the run began, in UTC.
     pub started: String,
-    /// Whether its process holds the lease and is alive.
+    /// Whether the run's process holds the lease and is alive.
     pub lease_held: bool,
-    /// Whether somebody is at work on it.
     pub life: Life,
-    /// The nodes that it has taken out of service, or was about to.
+    /// The nodes that the run has taken out of service, or was about to.
     pub out_of_service: Vec<String>,
-    /// The tables on which its triggers refuse what only one of two schemas can hold, or may do so.
+    /// The tables that have, or may have, the run's guard triggers.
     pub guarded: Vec<String>,
-    /// The last step that it wrote down.
+    /// The last step in the run's journal.
     pub last_step: Option<String>,
-    /// Why its process waits, where it does.
+    /// Why the run is waiting at a checkpoint, if it is.
     pub waits: Option<Wait>,
     /// Which node holds which statement, by the journal.
     pub standing: Option<Standing>,
 }
 
 impl OpenRun {
-    /// Whether nodes may hold different schemas or versions because of it, and are to.
+    /// Whether this kind of run is expected to leave nodes with different schemas or versions while it is open.
     pub(crate) fn parts_nodes(&self) -> bool {
         matches!(self.kind, RunKind::Apply | RunKind::Upgrade)
     }
 
-    /// Whether something is left to be done when its process dies.
+    /// Whether the run must be resumed or aborted if its process dies.
     pub(crate) fn must_be_ended(&self) -> bool {
         !RunKind::HARMLESS.contains(&self.kind)
     }
 
-    /// Which run it is, what it does, what became of it, and which nodes it has out of service.
+    /// A description for people: the run, its state, and the nodes that it has out of service.
     pub fn what(&self) -> String {
         let Self { run, kind, title, holder, .. } = self;
         let begun = match self.life {
@@ -97,7 +93,7 @@ impl OpenRun {
         if self.life == Life::Alive { "schema status" } else { self.kind.resume_command() }
     }
 
-    /// What to do about it, in words.
+    /// Advice on how to continue or end the run.
     pub(crate) fn way_on(&self) -> &'static str {
         let waits = self.waits.as_ref().map(|wait| wait.reason.as_str());
         match (self.life, self.kind) {
@@ -121,7 +117,7 @@ impl OpenRun {
         }
     }
 
-    /// What to do before what it has left on the nodes is looked at one by one.
+    /// Advice to end this run first, before dealing with each thing that it has left on the nodes.
     pub(crate) fn comes_first(&self) -> String {
         match self.life {
             Life::Alive => "Wait until the run that is in progress has ended.".to_owned(),
@@ -129,7 +125,7 @@ impl OpenRun {
         }
     }
 
-    /// For programs: all of it, and the command that comes next.
+    /// The run as JSON, with the command that comes next.
     pub fn json(&self) -> Value {
         let mut value = serde_json::to_value(self).unwrap_or_default();
         value["next"] = self.next().into();

@@ -10,46 +10,44 @@ use crate::plan::{Method, Plan, PlannedStatement};
 pub struct RunStatement {
     /// The statement's index in the plan, 1-based.
     pub index: usize,
-    /// There is DDL that undoes it.
+    /// The statement has an inverse that can be run.
     pub invertible: bool,
-    /// The definition of its object must be a different one afterwards.
+    /// A successful statement must change its object's definition.
     pub must_show: bool,
-    /// Running it twice does no harm: at worst the server says that it is done already.
+    /// Running the statement twice is harmless: at worst the server says that it is done already.
     pub repeatable: bool,
-    /// Rows survive the time in which some nodes hold it and others do not: always, or while conditions hold that the
-    /// user has accepted, and without a conversion window.
+    /// The statement can be applied or undone node by node without a conversion window: replication between the two schemas is
+    /// safe, always or under conditions that the user has accepted.
     pub rollable: bool,
-    /// It runs in parts, so that some of its rows may have changed when it stops.
+    /// The statement commits in chunks, so some of its rows may have changed when it stops.
     pub divided: bool,
-    /// What it does, and to what, without its text: for messages only.
+    /// The statement's operation and object, without its text. For messages only.
     pub name: String,
 }
 
 /// One pass as the machine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunPass {
-    /// Any but `Refuse`.
+    /// The method of all its statements; never `Refuse`.
     pub method: Method,
-    /// The statements, in order.
     pub statements: Vec<RunStatement>,
     /// A conversion window must be open while the nodes differ.
     pub window: bool,
     /// Triggers must refuse, while the nodes differ, what only one of the schemas can hold.
     pub guards: bool,
-    /// Some of them can only be made on nodes that have changed.
+    /// Some guard triggers are local: they can be created only on a node that has already changed.
     pub shields: bool,
 }
 
 /// The machine's view of a plan: no text of statements, no names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunPlan {
-    /// The passes, in order.
     pub passes: Vec<RunPass>,
     /// The names of the nodes, in the order of the plan. For messages only.
     pub nodes: Vec<String>,
     /// The one node that takes the clients' writes.
     pub writer: Option<usize>,
-    /// How many must stay in service.
+    /// The number of nodes that must stay in service.
     pub min_serving: usize,
     /// How long a node that is away may take to come back before the run stops.
     pub patience: Duration,
@@ -61,7 +59,6 @@ impl RunPlan {
         self.passes.get(pass).map(|pass| pass.method)
     }
 
-    /// Reads a plan.
     pub fn of(plan: &Plan) -> Self {
         let passes = plan
             .passes
@@ -99,12 +96,12 @@ impl RunStatement {
     fn of(statement: &PlannedStatement, accepted: &[String]) -> Self {
         Self {
             index: statement.index,
-            // What was written since a swap is not in the old table or column.
+            // A swap cannot be undone: what was written since is not in the old table or column.
             invertible: !(statement.method.swaps() || statement.method == Method::Rows)
                 && statement.rollback.as_ref().is_some_and(|way| way.sql.is_some()),
             must_show: statement.idempotence.must_show,
             repeatable: statement.idempotence.repeatable,
-            // A trigger works where a client writes, and not where its rows are applied.
+            // Trigger DDL is always safe node by node: a trigger fires on the client's node, not where its rows are applied.
             rollable: statement.effect.kind.is_of_trigger() || rollable(statement, accepted),
             divided: statement.rows.as_ref().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
             name: name(statement),

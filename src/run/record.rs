@@ -34,7 +34,7 @@ impl<M> State<M> {
 }
 
 impl State {
-    /// What the journal keeps of it.
+    /// The state in the form that the journal stores.
     pub fn record(&self) -> Record {
         let mut fields = Fields { sent: self.method.sent(), ..Fields::default() };
         match self.method {
@@ -55,7 +55,7 @@ impl State {
 }
 
 impl Record {
-    /// The state of a run of that plan.
+    /// Restores the state from this record. `plan` says which method the pass has.
     pub fn state(self, plan: &RunPlan) -> State {
         let Fields { sent, undoing, expensive, ref toi_error, toi_unsure, window, guards, copy } = self.method;
         let reply = toi_error.as_ref().map(|_| Reply::Failed).or(toi_unsure.then_some(Reply::Unheard));

@@ -5,13 +5,12 @@ use super::plan::RunStatement;
 use super::state::Problem;
 use super::{Direction, Fault, FaultKind, Goal, RunPlan, State};
 
-/// Where to go when a statement cannot be run: back when everything that was done has an inverse that may be run where it
-/// must be, else no further.
+/// The goal after a statement has failed: `Back` if everything done in this pass can be undone safely, otherwise `Stop`.
 pub(super) fn roll_back_or_stop(plan: &RunPlan, state: &State) -> Goal {
     let Some(pass) = plan.passes.get(state.pass) else { return Goal::Stop };
     let most = state.nodes.iter().map(|node| node.done).max().unwrap_or(0);
-    // A statement that came to all nodes at once goes back the same way. Node by node only where rows survive that, or
-    // where the nodes differ already because one of them has ignored the inverse.
+    // A TOI statement is undone in TOI. It is undone node by node only where replication survives that, or where the nodes
+    // already differ because one of them ignored the inverse.
     let may_run = |statement: &RunStatement| match state.method {
         MethodState::Toi(toi) => {
             !toi.expensive && !state.mixed() || statement.rollable || toi.sent == Some(Direction::Back)
@@ -24,13 +23,13 @@ pub(super) fn roll_back_or_stop(plan: &RunPlan, state: &State) -> Goal {
     if pass.statements.iter().take(most).enumerate().all(back) { Goal::Back } else { Goal::Stop }
 }
 
-/// Whether the statement at that place has left the schema as it was, and nothing else either: rows that it deleted or moved
-/// show in no definition.
+/// Whether the statement at index `place` has left no change at all. An equal schema is not enough: it must also be repeatable,
+/// because deleted or moved rows show in no definition.
 fn is_traceless(state: &State, place: usize, statement: &RunStatement) -> bool {
     statement.repeatable && state.chain[place].is_some() && state.chain[place] == state.chain[place + 1]
 }
 
-/// A statement that left the schema as it was, such as a rebuild, needs no inverse.
+/// During a rollback, counts as undone the statements that left no change, such as a rebuild. They need no inverse.
 pub(super) fn back_over_what_left_no_trace(plan: &RunPlan, state: &mut State) {
     let statements = plan.passes.get(state.pass).map_or(&[][..], |pass| &pass.statements);
     let counts: Vec<bool> =
@@ -42,7 +41,7 @@ pub(super) fn back_over_what_left_no_trace(plan: &RunPlan, state: &mut State) {
     }
 }
 
-/// Checks after a survey that a run which goes back still can.
+/// Checks after a survey that a rollback in progress is still possible.
 pub(super) fn check_rollback(plan: &RunPlan, state: &mut State) -> Result<(), Problem> {
     if state.goal == Goal::Back {
         back_over_what_left_no_trace(plan, state);

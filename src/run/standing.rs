@@ -10,9 +10,7 @@ use super::state::State;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holds {
-    /// It does.
     Yes,
-    /// It does not.
     No,
     /// The statement was sent, and may have changed the node or a part of its rows.
     Begun,
@@ -21,18 +19,16 @@ pub enum Holds {
 /// One statement, node by node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatementStanding {
-    /// Its index in the plan.
     pub index: usize,
-    /// What it does, and to what.
+    /// The statement's operation and object, for messages.
     pub name: String,
-    /// In the order of [`Standing::nodes`].
+    /// Whether each node holds the statement, in the order of [`Standing::nodes`].
     pub on: Vec<Holds>,
 }
 
-/// Statements by nodes.
+/// Which node holds which statement of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// The nodes.
     pub nodes: Vec<String>,
     /// Every statement that the run sends.
     pub statements: Vec<StatementStanding>,
@@ -64,12 +60,12 @@ impl Standing {
         Self { nodes: plan.nodes.clone(), statements }
     }
 
-    /// Neighbouring statements that stand alike.
+    /// Groups adjacent statements that are on the same nodes.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &[StatementStanding]> {
         self.statements.chunk_by(|one, next| one.on == next.on)
     }
 
-    /// The same in sentences.
+    /// Describes in sentences which node holds which statement.
     pub(crate) fn words(&self) -> String {
         let sentence = |group: &[StatementStanding]| {
             let subject = match group {

@@ -1,4 +1,4 @@
-//! What is known, and what is wanted.
+//! The state of a run: what is known of each node, and the run's goal.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,27 +12,25 @@ use crate::failure::ExitCode;
 pub enum Place {
     /// In rotation.
     Serving,
-    /// Perhaps out of rotation: this run was about to take it out, or to give it back.
+    /// Possibly out of rotation: this run was about to drain the node, or to put it back.
     Leaving,
     /// Out of rotation, and no client's session is left on it.
     Out,
 }
 
-/// One node, as this run knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Where it stands.
     pub place: Place,
     /// This run has set `wsrep_desync=ON` on it, or was about to.
     pub desynced: bool,
-    /// How many statements of the pass its schema holds.
+    /// The number of the pass's statements that the node has applied.
     pub done: usize,
-    /// Its schema was read after the last statement on it, and is what it should be.
+    /// The node's schema was verified after its last statement.
     pub compared: bool,
-    /// It has the triggers that only changed nodes can have, as far as was seen.
+    /// The node has the local guard triggers that only a changed node can have, as far as was seen.
     #[serde(skip)]
     pub shielded: bool,
-    /// It may have clients of the writer, or `read_only` switched off for them.
+    /// The node may be standing in for the writer: it may hold the writer's clients, or have `read_only` switched off for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stands_in: bool,
     /// The value of `slave_type_conversions` before this run changed it.
@@ -47,19 +45,19 @@ impl Node {
     }
 }
 
-/// What the run is after.
+/// The state that the run is working towards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
-    /// Every node holds every statement.
+    /// Apply every statement on every node.
     Forward,
-    /// No node holds a statement of this pass.
+    /// Roll back the current pass on every node.
     Back,
-    /// Every node is in rotation, whatever it holds.
+    /// Put every node back in rotation, whatever its schema, and stop.
     Stop,
 }
 
-/// The sort of trouble, which decides the exit code.
+/// The kind of fault, which decides the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
@@ -78,7 +76,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// The exit code of a run that ends with this before it has changed anything.
+    /// The exit code of a run that ends with this kind of fault before it has changed anything.
     pub(crate) fn untouched(self) -> ExitCode {
         match self {
             Self::Refused | Self::LeaseLost => ExitCode::Refused,
@@ -92,20 +90,18 @@ impl FaultKind {
 /// The first thing that went wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its sort.
     pub kind: FaultKind,
     /// What happened and why, in full sentences.
     pub text: String,
     /// The number and the SQL state of the server's error, where one is the cause.
     #[serde(skip)]
     pub error: Option<(u16, String)>,
-    /// A change of rows that could have run in parts is known to have changed none.
+    /// A row change that could have run in chunks is known to have changed no row.
     #[serde(skip)]
     pub left_nothing: bool,
 }
 
 impl Fault {
-    /// A fault of that kind.
     pub fn new(kind: FaultKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into(), error: None, left_nothing: false }
     }
@@ -115,25 +111,23 @@ impl Fault {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Problem {
     pub(super) fault: Fault,
-    /// A node may come back by itself.
+    /// The problem may be transient, as when a node can come back by itself.
     pub(super) passing: bool,
 }
 
 impl Problem {
-    /// A person must look.
+    /// A problem that the run does not understand, so that a person must look.
     pub(super) fn unknown(text: impl Into<String>) -> Self {
         Self { fault: Fault::new(FaultKind::Unknown, text), passing: false }
     }
 }
 
-/// A statement that was sent in RSU and has not come to its end.
+/// A statement in flight: sent to a node in RSU, and not yet known to have finished.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flight {
-    /// The node.
     pub node: usize,
-    /// The statement's place in the pass.
+    /// The statement's index in the pass, from 0.
     pub statement: usize,
-    /// The statement or its inverse.
     pub direction: super::Direction,
 }
 
@@ -145,13 +139,12 @@ type Step = (&'static str, Option<usize>);
 pub struct State<M = MethodState> {
     /// The pass, 0-based.
     pub pass: usize,
-    /// What the run is after.
     pub goal: Goal,
     /// The nodes, in the order of the plan.
     pub nodes: Vec<Node>,
     /// The fingerprint of the pass's objects after 0, 1, 2... statements, as far as known.
     pub chain: Vec<Option<String>>,
-    /// A statement was sent in RSU.
+    /// The RSU statement that was sent and is not yet known to have finished.
     pub flight: Option<Flight>,
     /// What only the method of the pass needs.
     #[serde(flatten)]
@@ -160,46 +153,45 @@ pub struct State<M = MethodState> {
     pub touched: bool,
     /// The first thing that went wrong.
     pub fault: Option<Fault>,
-    /// What is only worth something to the process that found it out; another one looks again.
+    /// What only this process knows. It is not journalled, so a process that resumes the run finds it out again.
     #[serde(skip)]
     pub now: Now,
 }
 
-/// What a process knows of its run beside the journal.
+/// The part of a run's state that is not journalled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// The nodes were looked at, and nothing has happened since that could have changed the answer.
+    /// A survey was made, and nothing has happened since that could change its result.
     pub surveyed: bool,
-    /// Every node was asked at that look, and stands as the goal `forward` wants it.
+    /// The last survey reached every node, and found no reason to stop a run that goes forward.
     pub sound: bool,
     /// A checkpoint was passed, and nothing has happened since.
     pub passed_checkpoint: bool,
-    /// A pause is due before the next survey, and this is what for.
+    /// Set where a pause is due before the next survey, with the reason.
     pub pause: Option<String>,
     /// For how many milliseconds the run has waited for nodes to come back.
     pub waited: u64,
-    /// How often an outcome was not known.
+    /// The number of actions whose outcome was unknown.
     pub unsure: u32,
     /// No session holds the objects of the pass: a statement for all nodes would not wait.
     pub cleared: bool,
-    /// The node that the cluster was seen to be able to spare, since the last one left.
+    /// The node whose preflight has passed since the last drain.
     pub passed_preflight: Option<usize>,
     /// The node that has come back and has not settled.
     pub settling: Option<usize>,
     /// How often the statement was begun on this node without success.
     pub attempts: u32,
-    /// Clients have not left a standby. This process does not try again.
+    /// Moving clients back from a standby has failed. This process does not try again.
     pub stranded: bool,
-    /// The steps that were taken since a node last got a statement or lost one, and how many statements the nodes held then.
+    /// For detecting loops: the steps taken since any node's `done` last changed, and each node's `done` at that time.
     pub steps: (Vec<Step>, Vec<usize>),
-    /// Something that had to be put right could not be: the run ends where it stands.
+    /// A repair was needed and has failed, so the run ends where it stands.
     pub stuck: bool,
     /// Another process has begun the run, and the journal holds no step of it.
     pub without_record: bool,
 }
 
 impl State {
-    /// The beginning of a run.
     pub fn fresh(plan: &RunPlan) -> Self {
         let node = Node {
             place: Place::Serving,
@@ -225,14 +217,13 @@ impl State {
         state
     }
 
-    /// The state of a run that another process has begun, and of which the journal holds no step: nothing was done, or
-    /// somebody has lost what was.
+    /// The state of a run that another process began, but of which the journal has no step: nothing was done, or the record is
+    /// lost.
     pub(crate) fn without_record(plan: &RunPlan) -> Self {
         Self { now: Now { without_record: true, ..Now::default() }, ..Self::fresh(plan) }
     }
 
-    /// What another process makes of a state that it found in the journal: the same knowledge, to be checked, and a
-    /// goal of its own.
+    /// Prepares a state from the journal for a new process: every node must be verified again, and the goal is `goal`.
     #[must_use]
     pub(crate) fn taken_over(mut self, goal: Goal) -> Self {
         self.goal = goal;
@@ -247,7 +238,7 @@ impl State {
         self
     }
 
-    /// The run ends without a node.
+    /// Removes a node that is gone for good, so that the run finishes without it.
     pub fn lose(&mut self, node: usize) {
         self.nodes.remove(node);
         self.flight = self.flight.take().filter(|flight| flight.node != node);
@@ -256,7 +247,7 @@ impl State {
         }
     }
 
-    /// Clears what belongs to one pass.
+    /// Resets the per-pass state for the beginning of the current pass.
     pub(super) fn enter(&mut self, plan: &RunPlan) {
         let statements = plan.passes.get(self.pass).map_or(0, |pass| pass.statements.len());
         self.chain = vec![None; statements + 1];
@@ -271,7 +262,7 @@ impl State {
         }
     }
 
-    /// Remembers the first thing that went wrong. Something that a person must look at is never left out for it.
+    /// Records `fault` if it is the first. A later fault of kind `Unknown` is added to it, because a person must see that.
     pub(super) fn blame(&mut self, fault: Fault) {
         match &mut self.fault {
             None => self.fault = Some(fault),
@@ -283,13 +274,13 @@ impl State {
         }
     }
 
-    /// The run goes no further, because of this.
+    /// Records `fault`, and sets the goal to `Stop`.
     pub(super) fn stop_for(&mut self, fault: Fault) {
         self.blame(fault);
         self.goal = Goal::Stop;
     }
 
-    /// Counts a step. How often it was taken without bringing any node further.
+    /// Records a step, and returns how often it was taken since any node last made progress.
     pub(super) fn repeats(&mut self, step: Step) -> usize {
         let (steps, held) = &mut self.now.steps;
         if !held.iter().eq(self.nodes.iter().map(|node| &node.done)) {
@@ -331,7 +322,7 @@ impl State {
 
     /// Whether any node holds anything of this run, or may hold it.
     pub fn progress(&self) -> bool {
-        // What was sent to all nodes, and not looked for since.
+        // A statement that was sent to all nodes counts until a survey has shown its effect.
         let unseen = self.method.sent() && self.chain.get(1).is_some_and(Option::is_none);
         self.pass > 0 || unseen || self.nodes.iter().any(|node| node.done > 0)
     }

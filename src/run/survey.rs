@@ -1,11 +1,11 @@
-//! What a survey teaches: observations win over what was remembered.
+//! Updates the state from a survey. What is observed overrides what the journal remembers.
 
 use super::rollback::check_rollback;
 use super::state::{Flight, Problem};
 use super::survey_verdict::{can_return, judge, room};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
 
-/// Takes a survey in. Afterwards the run goes on, looks again after a pause, or has a fault and another goal.
+/// Applies a survey to the state. Afterwards the run goes on, surveys again after a pause, or has a fault and a new goal.
 pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     state.now.sound = false;
     if seen.len() != state.nodes.len() {
@@ -38,7 +38,8 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     }
     // A node that this run has out of rotation is waited for even when the run is to stop: it alone can be put back into service.
     let worth = state.goal != Goal::Stop || state.away().is_some();
-    // Before anything has changed a node that is gone is a reason to refuse, and one that only has to catch up is none.
+    // Until something has changed, a missing node refuses the run at once. A node that is only busy with a statement is waited
+    // for.
     let begun = state.touched || seen.iter().any(|it| it.busy.is_some());
     if problem.passing && begun && state.now.waited < patience && worth {
         state.now.pause = Some(problem.fault.text);
@@ -47,7 +48,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     give_up(plan, state, seen, problem);
 }
 
-/// Whether the node that is out of rotation has what it is to have: it serves again before the others are waited for.
+/// Whether the drained node has reached the goal and is healthy. It then returns to service before the run waits for other nodes.
 fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
     let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
     let Some(target) = state.target(pass) else { return false };
@@ -57,8 +58,8 @@ fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
         && state.nodes[node].done == target
 }
 
-/// A statement that nobody listens to still runs: it is waited for as long as it takes, as one that is listened to would
-/// be. When the run is to stop it is ended, and that has its limit.
+/// Handles an RSU statement that still runs after its session was lost. The run waits for it without limit, as for any other. A
+/// run that is stopping kills it instead, and waits only for `patience`.
 fn orphan(state: &mut State, text: String, patience: u64) {
     if state.goal != Goal::Stop {
         state.now.waited = 0;
@@ -71,7 +72,7 @@ fn orphan(state: &mut State, text: String, patience: u64) {
     }
 }
 
-/// The nodes are not what the run needs, and waiting has not helped.
+/// Stops the run for a problem that waiting has not solved.
 fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Problem) {
     let mut missing = seen.iter().zip(&plan.nodes).filter(|(it, _)| it.unreachable.is_some() || !it.primary);
     if let (Some((_, name)), None, true) = (missing.next(), missing.next(), state.touched && seen.len() > 2) {
@@ -81,7 +82,8 @@ fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Proble
     let away = state.away();
     if let Some(node) = away {
         if problem.fault.kind == FaultKind::Unknown {
-            // Another node may be meant. This one returns to service if its own schema is what it should be, and only then.
+            // The unknown schema may be another node's. The drained node returns to service if, and only if, its own schema is
+            // verified.
             state.nodes[node].compared = false;
         }
         state.now.stuck = !can_return(&seen[node]);
@@ -90,7 +92,7 @@ fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Proble
     state.now.surveyed = true;
 }
 
-/// Where the nodes stand.
+/// Corrects each node's rotation and desync state from the survey.
 fn places(state: &mut State, seen: &[Seen]) {
     for (node, it) in state.nodes.iter_mut().zip(seen) {
         if it.unreachable.is_some() {
@@ -100,14 +102,14 @@ fn places(state: &mut State, seen: &[Seen]) {
             node.desynced = false;
         }
         if node.place != Place::Serving && it.serving {
-            // Never left, or somebody has put it back: if it is still wanted out, it is drained again. What was remembered of it is
-            // put back in any case.
+            // The node never left, or somebody put it back; it is drained again if need be. Its saved balancer settings are
+            // restored anyway.
             node.place = if it.remembered { Place::Leaving } else { Place::Serving };
         }
     }
 }
 
-/// Which statements the nodes hold.
+/// Works out from the fingerprints how many statements each node holds.
 fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Problem> {
     let Some(pass) = plan.passes.get(state.pass) else { return Ok(()) };
     // No statement runs any more (a node that is busy does not get here), and the schemas tell the rest.
@@ -151,7 +153,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
     }
     state.update(|method, state| method.read(state, pass, seen, &read))?;
     someone_else_changed(state, &read, flown.as_ref().map(|flight| flight.node));
-    // The node whose statement has just ended comes first: what it holds is new to the others.
+    // Take first the node whose statement has just ended: its fingerprint may add a new entry to the chain.
     let first = flown.as_ref().map(|flight| flight.node);
     for number in first.into_iter().chain((0..read.len()).filter(|number| Some(*number) != first)) {
         place_in_chain(plan, state, number, &read[number], flown.as_ref())?;
@@ -160,7 +162,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
     check_rollback(plan, state)
 }
 
-/// The run stops and not every node can be asked: only the node that it has out of rotation matters.
+/// Works out the statements of the drained node alone, for when it must return although not every node can be checked.
 fn own_schema(plan: &RunPlan, state: &mut State, seen: &[Seen], flown: Option<&Flight>) -> Result<(), Problem> {
     let Some(node) = state.away() else { return Ok(()) };
     match &seen[node].schema {
@@ -169,10 +171,9 @@ fn own_schema(plan: &RunPlan, state: &mut State, seen: &[Seen], flown: Option<&F
     }
 }
 
-/// Somebody else's DDL has reached every node while they hold different statements of this pass: the nodes that hold as
-/// many statements still agree, and more than one of them has changed, or all have. The fingerprints of before are of no more use;
-/// those of now take their place. A single node that has changed is no such case. Of the node whose statement has just
-/// ended it is still unknown what it holds.
+/// Updates the chain of fingerprints after somebody else's DDL has reached every node in the middle of this pass. The sign is
+/// that nodes with equally many statements still agree, and that several of them, or all, have an unknown fingerprint. One
+/// changed node is not enough. `flown`, the node whose statement has just ended, is ignored: what it holds is not known yet.
 fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>) {
     let mut chain = state.chain.clone();
     let mut changed = vec![0; chain.len()];
@@ -184,7 +185,8 @@ fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>
         seen[node.done] = Some(schema);
         if state.chain[node.done].as_ref() != Some(schema) {
             if state.chain.iter().flatten().any(|known| known == schema) {
-                // A state transfer, or a statement whose end went unheard.
+                // A known fingerprint is no outside change: it comes from a state transfer, or from a statement whose answer was
+                // lost.
                 return;
             }
             changed[node.done] += 1;
@@ -194,7 +196,7 @@ fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>
     let others = state.nodes.len() - usize::from(flown.is_some());
     let all = changed.iter().sum::<usize>() == others && others > 1;
     if all || changed.iter().any(|count| *count > 1) {
-        // What no node holds now is not known any more.
+        // Forget the fingerprints that no node has now, because they predate the outside change.
         for (known, seen) in chain.iter_mut().zip(&seen) {
             if seen.is_none() {
                 *known = None;
@@ -218,7 +220,7 @@ fn place_in_chain(
         return Ok(());
     }
     if let Some(found) = (0..state.chain.len()).find(fits) {
-        // A state transfer has moved the node, or the statement's end went unheard.
+        // A state transfer has changed the node, or the statement's answer was lost.
         state.nodes[number].done = found;
         return Ok(());
     }
@@ -226,13 +228,13 @@ fn place_in_chain(
         flight.node == number && flight.direction == Direction::Forward && flight.statement == done
     });
     if flew && state.chain.get(done + 1).is_some_and(Option::is_none) {
-        // The first node's statement came to its end while nobody watched: this is what it makes.
+        // The first node's statement finished unobserved, so its fingerprint becomes the expected one.
         state.chain[done + 1] = Some(schema.to_owned());
         state.nodes[number].done = done + 1;
         return Ok(());
     }
     if state.chain[done].is_none() && !state.nodes[number].compared {
-        // It came to its end, and nobody could look: this is what it has made.
+        // The statement finished but its result was never read, so this fingerprint becomes the expected one.
         state.chain[done] = Some(schema.to_owned());
         return Ok(());
     }

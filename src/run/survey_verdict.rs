@@ -7,11 +7,11 @@ fn problem(kind: FaultKind, passing: bool, text: String) -> Problem {
     Problem { fault: Fault::new(kind, text), passing }
 }
 
-/// Looks at every node. The node that this run has away is held to less than the others; with the goal `stop`, when
-/// it is to be put back into service whatever becomes of the others, it alone is looked at.
+/// Checks the health of every node. The run's own drained node has to meet less than the others. With the goal `Stop` only that
+/// node is checked, because it must return to service whatever the others' state.
 pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) -> Result<(), Problem> {
     let away = state.away();
-    // One that is gone is named before those that miss it.
+    // Report an unreachable node before the nodes that merely miss it.
     let mut order: Vec<(usize, &Seen)> = seen.iter().enumerate().collect();
     order.sort_by_key(|(_, it)| (it.unreachable.is_none(), it.primary));
     for (number, it) in order {
@@ -80,7 +80,7 @@ pub(super) fn can_return(it: &Seen) -> bool {
     it.unreachable.is_none() && it.busy.is_none() && it.primary && (it.synced || it.desync)
 }
 
-/// The node that this run has away: it stays desynced until it has caught up, and is Synced before anything else.
+/// Checks the run's own drained node: it must be either desynced or Synced.
 fn at_work(name: &str, it: &Seen) -> Result<(), Problem> {
     if it.synced || it.desync {
         return Ok(());
@@ -88,7 +88,7 @@ fn at_work(name: &str, it: &Seen) -> Result<(), Problem> {
     Err(problem(FaultKind::Refused, true, format!("Node {name} has not become Synced yet.")))
 }
 
-/// A node that this run has not touched must be in full service.
+/// Checks a node that this run has not touched: it must be in full service.
 fn stranger(name: &str, it: &Seen) -> Result<(), Problem> {
     if it.desync {
         return Err(problem(

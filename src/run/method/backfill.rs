@@ -16,7 +16,7 @@ impl Steps for Rows {
 
     fn failed(&mut self, action: &Action, fault: &Fault, pass: &RunPass) {
         if *action == Action::ChangeRows {
-            // The transaction left nothing, but earlier parts of a divided statement stay.
+            // The failed transaction was rolled back, but the earlier chunks of a chunked statement stay.
             self.begun = !fault.left_nothing && pass.statements.iter().any(|statement| statement.divided);
         }
     }

@@ -10,7 +10,7 @@ use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
 impl Steps for Copying {
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
         let (due, whole) = (state.goal == Goal::Forward && self.swap.is_none(), self.copy == Extent::Whole);
-        // A whole copy is kept, also when a session is in the way of the swap. So is a column that is being filled.
+        // Keep a complete copy, even when a session blocks the swap. Also keep a shadow column whose backfill will continue.
         let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused);
         let waits = state.goal == Goal::Forward || state.goal == Goal::Stop && refused;
         if self.copy.is_there() && !(whole && waits || due && pass.method == Method::ShadowColumn) {
@@ -32,7 +32,7 @@ impl Steps for Copying {
             Action::Copy => self.copy = Extent::Whole,
             Action::Swap => {
                 self.swap = Some(Reply::Done);
-                // The copy is the table now.
+                // The copy is now the table, so what is left to clean up is the old one.
                 self.copy.doubt();
             }
             Action::Tidy => self.copy = Extent::Nothing,
@@ -46,7 +46,7 @@ impl Steps for Copying {
         }
     }
 
-    /// The old table or column shows on every node that the swap has happened, whatever the reply was.
+    /// Finds out whether the swap has happened. The old table or column shows that on every node, whatever the server replied.
     fn read(&mut self, state: &mut State, _: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
         if seen.iter().all(|it| it.swapped) {
             if schemas.iter().any(|schema| *schema != schemas[0]) {

@@ -22,7 +22,7 @@ pub(super) trait Steps {
     /// The next action while every node is in rotation; `None` when the method has nothing more to do.
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action>;
 
-    /// Assumes the worst that an action can leave.
+    /// Before an action runs, records the worst state that it can leave.
     fn intend(&mut self, action: &Action);
 
     /// The action has succeeded.
@@ -45,7 +45,7 @@ pub(super) trait Steps {
         Ok(())
     }
 
-    /// The same, after they are counted.
+    /// Learns from the schemas of all nodes, after the statements of each node are counted.
     fn counted(&mut self, _state: &mut State, _pass: &RunPass) -> Result<(), Problem> {
         Ok(())
     }
@@ -63,7 +63,7 @@ impl MethodState {
 }
 
 impl State {
-    /// Lets the method change its own state and the rest.
+    /// Calls `change` with the method's steps and the whole state, both mutable.
     pub(super) fn update<R>(&mut self, change: impl FnOnce(&mut dyn Steps, &mut Self) -> R) -> R {
         let mut method = self.method;
         let result = change(method.steps(), self);
@@ -72,13 +72,14 @@ impl State {
     }
 }
 
-/// Takes the next node out of rotation that does not hold what the goal wants.
+/// The preflight or the drain for the next node that has not reached the goal.
 fn take_next_node(state: &State, pass: &RunPass) -> Option<Action> {
     let node = state.next_node(pass)?;
     Some(if state.now.passed_preflight == Some(node) { Action::Drain { node } } else { Action::Preflight { node } })
 }
 
-/// An action that reaches all nodes waits for every session that holds its table, so these must be gone first.
+/// Returns `action` once blockers are gone, and [`Action::Clear`] until then. A statement for all nodes would wait for every
+/// session that holds its table.
 fn once_cleared(state: &State, action: Action) -> Action {
     if state.now.cleared { action } else { Action::Clear }
 }

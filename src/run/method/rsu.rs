@@ -11,12 +11,12 @@ impl Steps for Rsu {
     fn urgent(&self, state: &State, pass: &RunPass) -> Option<Action> {
         let (stops, flying) = (state.goal == Goal::Stop, state.flight.is_some());
         let differ = state.mixed() || state.next_node(pass).is_some();
-        // A node that has lost the window, by a restart, gets it back before anything else happens.
+        // A node that lost the conversion window in a restart gets it back before anything else happens.
         let given_up = stops && (self.window_failed || !self.window.is_there());
         if pass.window && self.window != Extent::Whole && !given_up && (differ || flying) {
             return Some(Action::OpenWindow);
         }
-        // A node that works on a statement in RSU applies nothing, no trigger either.
+        // Not while a statement is in flight: a node in RSU applies nothing, not even CREATE TRIGGER.
         let due = pass.guards && self.guards != Extent::Whole && !stops && !flying && differ;
         due.then(|| once_cleared(state, Action::Guard))
     }
@@ -25,7 +25,7 @@ impl Steps for Rsu {
         let clean_up =
             self.window.is_there().then_some(Action::CloseWindow).or(self.guards.is_there().then_some(Action::Unguard));
         if state.goal == Goal::Stop {
-            // Where a schema is not understood, rows may still need both.
+            // Keep the conversion window and the guards while a schema is not understood: replication may still need them.
             let understood = state.fault.as_ref().is_none_or(|fault| fault.kind != FaultKind::Unknown);
             return clean_up.filter(|_| understood && (state.all_hold(0) || state.all_hold(pass.statements.len())));
         }
@@ -56,7 +56,7 @@ impl Steps for Rsu {
     }
 
     fn observe(&mut self, state: &mut State, seen: &[Seen]) {
-        // A node that was restarted has the value of its configuration again.
+        // A node that has restarted has its configured `slave_type_conversions` again.
         if seen.iter().any(|it| it.unreachable.is_none() && !it.windowed) {
             self.window.doubt();
         }
@@ -80,7 +80,8 @@ impl Steps for Rsu {
     }
 }
 
-/// Clients of a node that holds more than others could write what these have no place for.
+/// Whether a node that is ahead of others lacks its local guard triggers. Without them, its clients could write values that the
+/// other nodes have no column for.
 pub(crate) fn lacks_shield(state: &State, pass: &RunPass, node: usize) -> bool {
     let it = &state.nodes[node];
     pass.shields && !it.shielded && state.nodes.iter().any(|other| other.done < it.done)

@@ -54,12 +54,12 @@ impl Steps for Toi {
             }
             (Some(first), _) => state.chain[1] = Some(first.clone()),
             (None, Some(Reply::Failed)) => self.never_ran(),
-            // It succeeded and left nothing to see, as OPTIMIZE, GRANT or IF NOT EXISTS do.
+            // The statement succeeded without changing the definition, as OPTIMIZE, GRANT or IF NOT EXISTS do.
             (None, Some(Reply::Done) | None) => {
                 state.chain[1] = Some(before);
                 state.nodes.iter_mut().for_each(|node| node.done = 1);
             }
-            // It never ran, or it may run once more without harm.
+            // The reply was lost, but the statement either never ran or is safe to send again.
             (None, Some(Reply::Unheard)) if *must_show || *repeatable => self.never_ran(),
             (None, Some(Reply::Unheard)) => {
                 return Err(Problem::unknown(format!(
@@ -93,7 +93,7 @@ impl Steps for Toi {
 }
 
 impl Toi {
-    /// Forgets what was sent last. Before an inverse there is always the statement itself.
+    /// Records that the last thing sent did not run. If that was the inverse, the statement itself still counts as sent.
     fn never_ran(&mut self) {
         self.sent = (self.sent == Some(Direction::Back)).then_some(Direction::Forward);
         self.reply = None;

@@ -14,24 +14,25 @@ use crate::plan::seconds;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Requests {
-    /// Wait at the next checkpoint. A run that reaches a hold sets it itself, so one command ends both.
+    /// Wait at the next checkpoint. A run that reaches a hold sets this itself, so `schema resume` releases holds and pauses
+    /// alike.
     pub pause: bool,
-    /// Stop at the next checkpoint; who has asked for it.
+    /// Stop at the next checkpoint. Names who asked for it.
     pub stop: Option<String>,
-    /// The window no longer counts.
+    /// The maintenance window no longer applies.
     pub ignore_window: bool,
-    /// In the place of the run's own throttle.
+    /// Overrides the run's own throttle, in percent.
     pub throttle: Option<u8>,
-    /// In the place of the run's own limit; zero is none.
+    /// Overrides the run's own limit on replica lag; zero means no limit.
     pub max_replica_lag: Option<Duration>,
 }
 
-/// What a run says of itself while it waits.
+/// Why a run is waiting, as it reports to other commands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
     /// `pause`, `hold` or `window`.
     pub reason: String,
-    /// Where it waits and why, in a sentence.
+    /// Where the run waits and why, in a sentence.
     pub text: String,
 }
 
@@ -62,7 +63,7 @@ impl Gate {
         Self { holds, calendar, held: None }
     }
 
-    /// Why the step may not begin now. A person is waited for first, so that a hold can be released by day.
+    /// Why the step may not begin now. Holds and pauses come before the window, so that a person can release them by day.
     pub(crate) fn look(&mut self, step: &Step, requests: &Requests, now: Timestamp) -> Option<Reason> {
         if let Some(who) = &requests.stop {
             return Some(Reason::Stop(format!("Stopped by `schema abort` of {who}.")));
@@ -87,12 +88,12 @@ impl Gate {
         }
     }
 
-    /// The journal holds the request to pause for the hold before this step. Only from now on can it be released.
+    /// Notes that the hold before `step` is now a pause request in the journal. Only from then on can it be released.
     pub(crate) fn holds_before(&mut self, step: &Step) {
         self.held = Some((step.name.clone(), true));
     }
 
-    /// A wait in words. `None` for a stop.
+    /// Describes why the run waits before `step`; `None` for a stop.
     pub(crate) fn describe(&self, reason: &Reason, step: &Step) -> Option<Wait> {
         let name = &step.name;
         let (reason, text) = match reason {

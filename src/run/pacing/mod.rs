@@ -34,7 +34,7 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// As `--hold-before` takes it.
+    /// The name that `--hold-before` takes.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Swap => "swap",
@@ -50,30 +50,30 @@ impl Hold {
 pub struct Pacing {
     /// The times in which steps may run; `None` is always.
     pub window: Option<Window>,
-    /// Where it waits for `schema resume`.
+    /// The points at which the run waits for `schema resume`.
     pub hold_before: Vec<Hold>,
     /// The percent of the time in which row changes and copies work; `None` is all of it.
     pub throttle: Option<u8>,
-    /// It waits while a replica is further behind.
+    /// The run waits while a replica lags by more than this.
     pub max_replica_lag: Option<Duration>,
     /// The replicas, as HOST:PORT. Empty: those that the nodes name.
     pub replicas: Vec<String>,
 }
 
 impl Pacing {
-    /// Adds it to a plan for the journal. The plan of a run that never waits stays as it is.
+    /// Adds these settings to a plan's JSON for the journal. Default settings leave the JSON unchanged.
     pub(crate) fn store(&self, plan: &mut serde_json::Value) {
         if let (Some(plan), true) = (plan.as_object_mut(), *self != Self::default()) {
             plan.insert(KEY.to_owned(), serde_json::to_value(self).unwrap_or_default());
         }
     }
 
-    /// What [`Pacing::store`] has added.
+    /// Reads the settings that [`Pacing::store`] added to a plan's JSON.
     pub(crate) fn stored(plan: &serde_json::Value) -> Result<Self, serde_json::Error> {
         plan.get(KEY).map_or_else(|| Ok(Self::default()), Self::deserialize)
     }
 
-    /// How long to rest after work that took so long, at the throttle that is in force.
+    /// How long to sleep after a chunk that took `work`, to keep to the throttle.
     pub(crate) fn rest(&self, requests: &Requests, work: Duration) -> Duration {
         let percent = u32::from(requests.throttle.or(self.throttle).unwrap_or(100).clamp(1, 100));
         work * (100 - percent) / percent

@@ -1,4 +1,4 @@
-//! Which step falls into which window, if each takes as long as it may.
+//! Forecasts which step runs in which maintenance window, if each takes its worst-case time.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -7,7 +7,6 @@ use super::window::Calendar;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::seconds;
 
-/// The name of the check.
 const WINDOW: &str = "window";
 
 /// How many windows are listed.

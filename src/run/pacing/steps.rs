@@ -7,28 +7,28 @@ use crate::run::action::Before;
 /// Work that cannot wait once it has begun.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Step {
-    /// In words, and different for each step of a run: `statement 2 on n1`.
+    /// The step's name in messages, unique within a run: `statement 2 on n1`.
     pub(crate) name: String,
     /// The holds that would stop a run before it.
     pub(crate) holds: Vec<Hold>,
-    /// Seconds at worst.
+    /// The step's worst-case duration.
     pub(crate) seconds: f64,
-    /// It runs in chunks, with a checkpoint after each.
+    /// The step runs in chunks, with a checkpoint after each.
     pub(crate) in_chunks: bool,
 }
 
 impl Step {
-    /// The seconds of a window that it needs in one piece.
+    /// The seconds of uninterrupted maintenance window that the step needs; 0 if it runs in chunks.
     pub(crate) fn needs(&self) -> f64 {
         if self.in_chunks { 0.0 } else { self.seconds }
     }
 
-    /// The turn of a node in an upgrade.
+    /// The step that upgrades one node.
     pub(crate) fn upgrade_of(node: &str, seconds: f64) -> Self {
         Self { name: format!("the upgrade of {node}"), holds: vec![Hold::Node], seconds, in_chunks: false }
     }
 
-    /// What a row change or a copy has left to do.
+    /// The step for the next chunk of a backfill or copy.
     pub(crate) fn next_chunk(plan: &Plan, pass: usize) -> Self {
         let name = format!("the next chunk of {}", numbers(&plan.statements_of(pass)));
         Self { name, holds: Vec::new(), seconds: 0.0, in_chunks: true }
@@ -84,7 +84,8 @@ impl Step {
         steps
     }
 
-    /// Clients cannot write while a fence is up. So the passes behind it are one step, and their holds come before it.
+    /// One step for the passes `first..=last`, during which a fence rejects client writes. The run must not wait there, so all
+    /// their holds come before the step.
     fn fenced(plan: &Plan, first: usize, last: usize) -> Self {
         let statements: Vec<_> = (first..=last).flat_map(|pass| plan.statements_of(pass)).collect();
         let mut holds = Vec::new();

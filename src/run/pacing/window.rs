@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-/// Minutes of a day.
+/// The number of minutes in a day.
 const DAY: u16 = 24 * 60;
 /// How many days are looked ahead. Each weekday comes twice, so once without a change of the clocks.
 const HORIZON: usize = 17;
@@ -19,16 +19,15 @@ const HORIZON: usize = 17;
 #[serde(try_from = "String", into = "String")]
 pub struct Window {
     text: String,
-    /// The days on which it opens, from Monday on.
+    /// The weekdays on which the window opens, beginning with Monday.
     days: [bool; 7],
-    /// Minutes since the midnight of the day on which it opens.
+    /// The opening and closing times, in minutes since midnight of the day on which the window opens.
     from: u16,
     to: u16,
     zone: String,
 }
 
 impl Window {
-    /// The name of its time zone.
     pub fn zone(&self) -> &str {
         &self.zone
     }
@@ -113,7 +112,7 @@ impl Calendar {
         self.openings(now).into_iter().find(has_room)
     }
 
-    /// The seconds of its longest opening.
+    /// The length in seconds of the window's longest opening.
     pub(crate) fn longest(&self, now: Timestamp) -> f64 {
         self.openings(now).iter().map(|it| it.to.duration_since(it.from).as_secs_f64()).fold(0.0, f64::max)
     }
@@ -123,7 +122,7 @@ impl Calendar {
         time.to_zoned(self.zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string()
     }
 
-    /// From yesterday's on, which may still be open. Those that touch are one.
+    /// The window's coming openings, starting with yesterday's, which may still be open. Adjacent ones are merged.
     fn openings(&self, now: Timestamp) -> Vec<Opening> {
         let yesterday = self.zone.to_datetime(now).date().yesterday().ok();
         let days = std::iter::successors(yesterday, |day| day.tomorrow().ok()).take(HORIZON);
@@ -143,7 +142,7 @@ impl Calendar {
         openings
     }
 
-    /// When the wall clock first reaches a time. A time that the clock skips is reached with the jump.
+    /// The first instant at which the wall clock shows `minutes` past midnight of `day`. A skipped time maps to the clock change.
     fn at(&self, day: Date, minutes: u16) -> Option<Timestamp> {
         let time = DateTime::from_parts(day, Time::midnight()).checked_add(SignedDuration::from_mins(minutes.into()));
         let time = self.zone.to_ambiguous_timestamp(time.ok()?);
@@ -154,7 +153,7 @@ impl Calendar {
 
 #[cfg(test)]
 impl Calendar {
-    /// By the rules of Central Europe.
+    /// A calendar in Central European time.
     pub(crate) fn in_berlin(days_and_times: &str) -> Self {
         let window = format!("{days_and_times} Europe/Berlin").parse().unwrap();
         Self { window, zone: TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap() }

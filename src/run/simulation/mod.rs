@@ -1,4 +1,4 @@
-//! A cluster made of integers, on which runs are killed at every step, with every sort of answer, and taken over.
+//! A simulated cluster, on which runs are killed at every step, get every kind of answer, and are resumed.
 
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ const WRITER: usize = 2;
 #[derive(Clone, Debug)]
 struct SimNode {
     serving: bool,
-    /// What the balancers held for it is in the journal.
+    /// The node's balancer settings from before a drain are in the journal.
     remembered: bool,
-    /// It was ordered out of rotation, and the balancer follows in a moment.
+    /// A drain was ordered, and the balancer will follow at the next tick.
     late: bool,
     desync: bool,
     /// How many statements of all passes the node holds.
@@ -30,19 +30,19 @@ struct SimNode {
     conversions: &'static str,
     /// The triggers of the pass are there.
     guarded: bool,
-    /// And those that only a changed node can have.
+    /// The local guard triggers, which only a changed node can have, are there.
     shielded: bool,
-    /// For so many surveys the tool cannot ask it.
+    /// The number of surveys for which the node stays unreachable.
     away: usize,
-    /// It is away because it is down.
+    /// The node is unreachable because its server is down.
     down: bool,
-    /// For so many surveys from then on it is not Synced.
+    /// The number of surveys after its return for which the node is not Synced.
     joining: usize,
-    /// It has lost the conversion window.
+    /// The node has restarted, and so lost the conversion window.
     restarted: bool,
-    /// Its schema is like nothing that the run knows.
+    /// The node's schema matches no fingerprint that the run knows.
     odd: bool,
-    /// It was down, or somebody has meddled with it.
+    /// The node was down, or somebody else has interfered with it.
     hit: bool,
 }
 
@@ -58,11 +58,11 @@ struct Cluster {
     /// More than one node was out of rotation at a time.
     overdrained: bool,
     window_needed: bool,
-    /// Rows differ where the nodes do and clients write on one without triggers.
+    /// Rows diverge if schemas differ while a node serves without guard triggers.
     guards_needed: bool,
     /// A second table and triggers that fill it are there.
     copying: bool,
-    /// What was begun of a copy need not be removed before it goes on.
+    /// A partial copy can be continued without being removed first.
     goes_on: bool,
     /// The table that was swapped out is still there.
     old: bool,
@@ -86,11 +86,11 @@ struct Cluster {
     drains: usize,
     /// The node that the checks before each node were last passed for.
     passed_preflight: Option<usize>,
-    /// The node that the clients of the one writer are on.
+    /// The node that holds the writer's client connections.
     pool: usize,
     /// No balancer shows a drain.
     forgetful: bool,
-    /// People and the clock, where a run may have to wait.
+    /// The simulated operator and clock, in tests where a run may have to wait.
     desk: Option<waits::Desk>,
 }
 
@@ -195,7 +195,7 @@ impl Cluster {
         }
     }
 
-    /// What a node looks like.
+    /// The node's schema fingerprint.
     fn print(&self, node: &SimNode) -> String {
         let shown = (0..node.schema).filter(|statement| !self.silent.contains(statement)).count();
         format!("f{shown}s{}{}", self.strange, if node.odd { " odd" } else { "" })
@@ -205,7 +205,7 @@ impl Cluster {
         self.nodes.windows(2).any(|pair| pair[0].schema != pair[1].schema)
     }
 
-    /// A node without the conversion window, while rows need it.
+    /// Whether a reachable node lacks the conversion window while replication needs it.
     fn windowless(&self) -> bool {
         self.window_needed
             && self.mixed()
@@ -287,7 +287,7 @@ impl Cluster {
         }
     }
 
-    /// What the world does after an action.
+    /// Applies an outside mishap to the cluster after an action.
     fn strike(&mut self, luck: Luck) {
         match luck {
             Luck::Cut(node, time) => self.nodes[node].away = self.nodes[node].away.max(time),
@@ -370,7 +370,7 @@ impl Cluster {
                 if all { Answer::Done } else { Answer::Unsure("a node was left out".into()) }
             }
             Action::Guard if refuses => {
-                // The first of them is there.
+                // The guards were created on the first node before the failure.
                 self.nodes[0].guarded = true;
                 fault("the account may not make it")
             }
@@ -433,7 +433,7 @@ impl Cluster {
                     !it.serving && it.desync && it.running.is_none() && it.joining == 0,
                     "RSU only on a node that is out and desynced"
                 );
-                // What names a column goes before it.
+                // An inverse first drops the local guards, which name the new column.
                 it.shielded &= *direction == Direction::Forward;
                 if refuses {
                     return Answer::Begun(Begun::Stopped(Fault::new(FaultKind::Failed, "pending transactions")));
@@ -474,7 +474,7 @@ impl Cluster {
             }
             Action::ChangeRows => {
                 let unit = self.units.iter_mut().find(|(first, ..)| *first == base).expect("a pass that changes rows");
-                // Its mark says that it has run.
+                // The transaction records that it has run, so it runs only once.
                 if unit.2 == 0 {
                     if refuses {
                         return fault("duplicate key");
@@ -530,7 +530,7 @@ impl Cluster {
     }
 }
 
-/// What a process leaves behind.
+/// How a simulated process ended.
 enum Exit {
     Ended(Ending),
     Died,
@@ -597,7 +597,7 @@ fn process(
         }
         if luck == Luck::DeadAfter {
             if let Action::CatchUp { node } = command.action {
-                // It was asked to join, and is not Synced yet.
+                // The node was told to resync, and is not Synced yet.
                 cluster.nodes[node].joining = 2;
             }
             return Exit::Died;
@@ -632,7 +632,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
                 })
                 .collect(),
             window: *window,
-            // What needs a window needs triggers as well.
+            // In this simulation, a pass with a conversion window also has guards.
             guards: *window,
             shields: *window,
         })

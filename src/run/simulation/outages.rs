@@ -1,5 +1,4 @@
-//! Nodes that go away, statements sent to all nodes at once that are undone, fail or are not heard of, and looks that
-//! find what they should not.
+//! Outages: nodes that go away, TOI statements that are undone, fail or lose their answer, and surveys with unexpected results.
 
 use super::*;
 
@@ -8,7 +7,7 @@ const FOR_EVER: usize = 1_000_000;
 
 const TOI: (Method, usize, bool) = (Method::Toi, 1, false);
 
-/// How many actions a run has that nothing happens to.
+/// The number of actions in a run without mishaps.
 fn length(plan: &RunPlan, mut cluster: Cluster) -> usize {
     let mut count = 0;
     let mut lucks = std::iter::from_fn(|| {
@@ -20,7 +19,7 @@ fn length(plan: &RunPlan, mut cluster: Cluster) -> usize {
     count
 }
 
-/// A process that goes on from the journal, with that luck at one of its actions.
+/// Runs a process from the journal, with the mishap `luck` at its action number `at`.
 fn with(plan: &RunPlan, cluster: &mut Cluster, journal: &mut State, at: usize, luck: Luck) -> Exit {
     let mut lucks = std::iter::repeat_n(Luck::Good, at).chain([luck]);
     process(&mut Machine::new(plan.clone(), journal.clone()), cluster, &mut lucks, journal)
@@ -102,7 +101,7 @@ fn a_toi_statement_that_failed_is_sent_again_by_resume() {
     cluster.bad = Some((0, 1));
     let (ending, mut journal) = run(&plan, &mut cluster);
     assert_eq!((ending.outcome, cluster.equal()), (Outcome::Resumable, Some(1)), "{ending:?}");
-    // It fails once more: that is no end.
+    // The statement fails again, and the run stays resumable.
     let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
     assert_eq!((ending.outcome, cluster.equal(), cluster.sent), (Outcome::Resumable, Some(1), 3), "{ending:?}");
     cluster.bad = None;
@@ -139,7 +138,7 @@ fn a_run_is_done_only_when_the_last_look_says_so() {
     }
 }
 
-/// SessionFacts to stop when everything is done, a run says so only if that is what it sees.
+/// A run that is asked to stop when everything is done reports success only if its last survey confirms it.
 #[test]
 fn a_stop_at_the_very_end_is_no_excuse_for_not_looking() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
@@ -250,7 +249,7 @@ fn a_run_that_stops_waits_for_its_own_node() {
         let mut machine = Machine::new(plan.clone(), journal.clone());
         let ending = end_of(process(&mut machine, &mut cluster, &mut lucks, &mut journal));
         let it = &cluster.nodes[0];
-        // Where its fall comes into a step that cannot be tried again, the run may end before it is back.
+        // If the crash hits a step that cannot be retried, the run may end before the node is back.
         let gone = ending.left.iter().any(|left| left.contains("n1"));
         assert!(it.serving && !it.desync && it.running.is_none() || gone && it.down, "{at} {ending:?} {cluster:?}");
     }
@@ -262,9 +261,9 @@ fn a_statement_that_no_kill_ends_is_named_and_left() {
     let mut cluster = Cluster::new(3);
     cluster.stubborn = true;
     let mut journal = State::fresh(&plan);
-    // Survey, vet, drain, survey, desync, begin.
+    // Survey, preflight, drain, survey, desync, begin.
     with(&plan, &mut cluster, &mut journal, 5, Luck::DeadAfter);
-    // The next one waits, and is asked to stop while it does.
+    // The next process waits for the statement, and is asked to stop meanwhile.
     journal = journal.taken_over(Goal::Forward);
     let mut lucks = std::iter::repeat_n(Luck::Good, 40).chain([Luck::Interrupt]);
     let mut machine = Machine::new(plan.clone(), journal.clone());
@@ -289,7 +288,7 @@ fn a_strange_schema_on_another_node_does_not_keep_ours_away() {
             Exit::Ended(ending) => ending,
             Exit::Died => end_it(&plan, &mut cluster, &mut journal, Goal::Forward),
         };
-        // What was there before the first look is the schema of before.
+        // A change before the first survey counts as part of the initial schema.
         if !(ending.outcome == Outcome::Refused && at == 0) {
             assert_eq!(ending.outcome, Outcome::Unknown, "{at} {ending:?}");
         }

@@ -139,7 +139,7 @@ fn the_last_serving_nodes_are_never_drained() {
     assert!(!state.touched);
 }
 
-/// Runs to the `at`-th look before a node, counted from 0, which finds that the cluster cannot spare it.
+/// Runs a roll whose preflight number `at`, counted from 0, refuses to take the node out.
 fn refused_before_node(at: usize, window: bool) -> (Ending, Cluster) {
     let plan = plan(&[(Method::Rsu, 2, window)], true);
     let mut cluster = Cluster::new(3);

@@ -34,10 +34,10 @@ fn happening() -> impl Strategy<Value = Happening> {
     ]
 }
 
-/// People and the clock.
+/// The simulated operator and clock.
 #[derive(Clone, Debug)]
 pub(super) struct Desk {
-    /// When it has run out, people resume and time passes.
+    /// What happens at the coming checkpoints. When it runs out, the operator resumes and time passes.
     script: VecDeque<Happening>,
     holds: Vec<Hold>,
     gate: Gate,
@@ -60,13 +60,13 @@ impl Desk {
         Self { script: script.into(), holds, gate, requests, now, held, passed, stale, aborted }
     }
 
-    /// Requests and released holds end with the process before.
+    /// Starts a new process. The requests and released holds of the previous one are gone.
     fn new_process(&mut self) {
         self.gate = Gate::new(self.holds.clone(), Some(Calendar::in_berlin("daily 23:00-04:00")));
         (self.requests, self.held, self.passed, self.stale) = Default::default();
     }
 
-    /// Sees that no step begins unless it may.
+    /// Asserts that no step begins without passing its checkpoint, or on observations from before a wait.
     pub(super) fn sees(&mut self, action: &Action, state: &State) {
         self.stale &= *action != Action::Survey;
         assert!(!self.stale, "{action:?} rests on what was seen before a wait");
