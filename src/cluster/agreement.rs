@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
+
 use super::{ClusterError, Connector, Session, snapshot, snapshot_all};
 use crate::verify::{Comparison, Difference, Object, ObjectKind, SchemaSnapshot, Scope, compare};
 
@@ -24,19 +26,21 @@ pub struct Agreement {
 
 /// Reads all nodes and compares them. Where they differ, waits until each has applied what is on its way, and reads the
 /// databases concerned again: what differs both times differs.
-pub(crate) async fn agreement(connector: &Connector, scope: &Scope) -> Agreement {
-    let (snapshots, missing) = read(connector, scope).await;
-    let mut comparison = compare(&snapshots);
-    if !comparison.differences.is_empty() {
-        catch_up(connector, PATIENCE).await;
-        let (again, _) = read(connector, &narrowed(scope, &comparison)).await;
-        let second = compare(&again);
-        let first: BTreeSet<Object> = comparison.differences.iter().map(|one| one.object.clone()).collect();
-        comparison.differences = second.differences;
-        comparison.differences.retain(|difference| first.contains(&difference.object));
-        without_time_zones(connector, scope, &mut comparison).await;
-    }
-    Agreement { snapshots, missing, comparison }
+pub(crate) fn agreement<'a>(connector: &'a Connector, scope: &'a Scope) -> LocalBoxFuture<'a, Agreement> {
+    Box::pin(async move {
+        let (snapshots, missing) = read(connector, scope).await;
+        let mut comparison = compare(&snapshots);
+        if !comparison.differences.is_empty() {
+            catch_up(connector, PATIENCE).await;
+            let (again, _) = read(connector, &narrowed(scope, &comparison)).await;
+            let second = compare(&again);
+            let first: BTreeSet<Object> = comparison.differences.iter().map(|one| one.object.clone()).collect();
+            comparison.differences = second.differences;
+            comparison.differences.retain(|difference| first.contains(&difference.object));
+            without_time_zones(connector, scope, &mut comparison).await;
+        }
+        Agreement { snapshots, missing, comparison }
+    })
 }
 
 /// A node prints the default of a TIMESTAMP in its own time zone. A table that is the same in UTC does not differ. The others keep

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
@@ -122,31 +122,33 @@ impl Connector {
     }
 
     /// As [`Connector::session`], with further statements that set the session up.
-    async fn session_with(&self, node: &Node, more: &str) -> Result<Session, ClusterError> {
-        let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
-        let mut session = Session::new(login.open().await?, login);
-        session.missing_plugins = self.pool.missing_plugins();
-        // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
-        let prepared = session.query_all_within(&format!("{PREPARE}{more}"), self.timeouts.connect).await;
-        let sets = match prepared {
-            Ok(sets) => sets,
-            Err(error) if error.code() == Some(server_error::UNKNOWN_SYSTEM_VARIABLE) => {
-                let said = session.query("SELECT VERSION(), @@version_comment").await?;
+    fn session_with<'a>(&'a self, node: &'a Node, more: &'a str) -> BoxFuture<'a, Result<Session, ClusterError>> {
+        Box::pin(async move {
+            let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
+            let mut session = Session::new(login.open().await?, login);
+            session.missing_plugins = self.pool.missing_plugins();
+            // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
+            let prepared = session.query_all_within(&format!("{PREPARE}{more}"), self.timeouts.connect).await;
+            let sets = match prepared {
+                Ok(sets) => sets,
+                Err(error) if error.code() == Some(server_error::UNKNOWN_SYSTEM_VARIABLE) => {
+                    let said = session.query("SELECT VERSION(), @@version_comment").await?;
+                    return Err(refuse(node, &said)?);
+                }
+                Err(error) => return Err(error),
+            };
+            let said = sets.into_iter().next().unwrap_or_default();
+            let version: String = said.scalar()?.unwrap_or_default();
+            if !is_mariadb(&version) {
                 return Err(refuse(node, &said)?);
             }
-            Err(error) => return Err(error),
-        };
-        let said = sets.into_iter().next().unwrap_or_default();
-        let version: String = said.scalar()?.unwrap_or_default();
-        if !is_mariadb(&version) {
-            return Err(refuse(node, &said)?);
-        }
-        let account: String = said.first().map(|row| row.get(2)).transpose()?.unwrap_or_default();
-        session.introduce(version, quoted_account(&account));
-        if self.read_only {
-            session.query("SET SESSION TRANSACTION READ ONLY").await?;
-        }
-        Ok(session)
+            let account: String = said.first().map(|row| row.get(2)).transpose()?.unwrap_or_default();
+            session.introduce(version, quoted_account(&account));
+            if self.read_only {
+                session.query("SET SESSION TRANSACTION READ ONLY").await?;
+            }
+            Ok(session)
+        })
     }
 
     /// A session for looking only: `sql_mode` is empty so that what a server prints depends on nothing but the schema,

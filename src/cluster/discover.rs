@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 
 use super::{ClusterError, Connector, Session};
 use crate::config::{Address, Node, Settings};
@@ -13,15 +13,17 @@ impl Connector {
     ///
     /// # Errors
     /// When no node is named at all, the password cannot be had, or discovery fails.
-    pub async fn open(settings: &Settings) -> Result<Self, ClusterError> {
-        let mut connector = Self::new(settings)?;
-        if connector.nodes.is_empty() {
-            let Some(seed) = &settings.discover_from else {
-                return Err(ClusterError::Usage(no_node(settings)));
-            };
-            connector.nodes = nodes(&connector, seed).await?;
-        }
-        Ok(connector)
+    pub fn open(settings: &Settings) -> LocalBoxFuture<'_, Result<Self, ClusterError>> {
+        Box::pin(async move {
+            let mut connector = Self::new(settings)?;
+            if connector.nodes.is_empty() {
+                let Some(seed) = &settings.discover_from else {
+                    return Err(ClusterError::Usage(no_node(settings)));
+                };
+                connector.nodes = nodes(&connector, seed).await?;
+            }
+            Ok(connector)
+        })
     }
 }
 

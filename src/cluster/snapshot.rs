@@ -3,6 +3,8 @@
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
 //! many objects at once, `docs/dev/run.md` says why.
 
+use futures_util::future::LocalBoxFuture;
+
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
 use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::Unseen;
@@ -21,20 +23,25 @@ const LIST: &str = "SELECT schema_name, default_character_set_name, default_coll
 ///
 /// # Errors
 /// When the session breaks. What a privilege hides is part of the snapshot, as unreadable.
-pub async fn snapshot(session: &mut Session, scope: &Scope) -> Result<SchemaSnapshot, ClusterError> {
-    let mut snapshot = SchemaSnapshot::default();
-    let objects = list(session, scope, &mut snapshot).await?;
-    let triggers = triggers(session, scope).await?;
-    let names: Vec<Object> = triggers.iter().map(|(trigger, _)| trigger.clone()).collect();
-    for chunk in objects.chunks(CHUNK).chain(names.chunks(CHUNK)) {
-        read(session, chunk, &mut snapshot).await?;
-    }
-    for (trigger, order) in triggers {
-        if let Some(Definition::Known { context, .. }) = snapshot.objects.get_mut(&trigger) {
-            context.push(("action_order".to_owned(), order));
+pub fn snapshot<'a>(
+    session: &'a mut Session,
+    scope: &'a Scope,
+) -> LocalBoxFuture<'a, Result<SchemaSnapshot, ClusterError>> {
+    Box::pin(async move {
+        let mut snapshot = SchemaSnapshot::default();
+        let objects = list(session, scope, &mut snapshot).await?;
+        let triggers = triggers(session, scope).await?;
+        let names: Vec<Object> = triggers.iter().map(|(trigger, _)| trigger.clone()).collect();
+        for chunk in objects.chunks(CHUNK).chain(names.chunks(CHUNK)) {
+            read(session, chunk, &mut snapshot).await?;
         }
-    }
-    Ok(snapshot)
+        for (trigger, order) in triggers {
+            if let Some(Definition::Known { context, .. }) = snapshot.objects.get_mut(&trigger) {
+                context.push(("action_order".to_owned(), order));
+            }
+        }
+        Ok(snapshot)
+    })
 }
 
 /// The queries that [`snapshot`] begins with, for a caller that sends them ahead. Those that may fail come last.

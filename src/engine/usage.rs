@@ -3,6 +3,8 @@
 use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::LocalBoxFuture;
+
 use crate::balancer::Fleet;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs, quote_text, snapshot};
@@ -39,62 +41,64 @@ pub(super) struct Digests {
 ///
 /// # Errors
 /// There is no such thing (exit 2), or the cluster cannot be asked (exit 4).
-pub async fn uses(
-    connector: &Connector,
-    settings: &Settings,
-    asked: &Asked,
-    files: &[PathBuf],
-    read: &mut dyn FnMut(&str, u64),
-) -> Result<Usage, Failure> {
-    let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
-    let mut session = first(connector).await.map_err(unseen)?;
-    let profile = ServerProfile::of(session.version().map_err(unseen)?);
-    let dialect = profile.settings.dialect;
-    let catalog = defined(&mut session, &asked.table, &profile).await.map_err(unseen)?;
-    let seen = programs(&mut session, dialect).await.map_err(unseen)?;
-    session.close().await;
-    let (kind, thing) = meant(asked, &catalog, &seen.all)?;
-    let known: Known = known(&catalog);
-    let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
-    if let Some(member) = &asked.member {
-        answer.name = format!("{}.{member}", asked.table);
-    }
-    let mut wanted = vec![Wanted { thing: thing.clone(), through: None }];
-    for program in &seen.all {
-        if !program.text.to_lowercase().contains(thing.needle()) {
-            continue;
+pub fn uses<'a>(
+    connector: &'a Connector,
+    settings: &'a Settings,
+    asked: &'a Asked,
+    files: &'a [PathBuf],
+    read: &'a mut dyn FnMut(&str, u64),
+) -> LocalBoxFuture<'a, Result<Usage, Failure>> {
+    Box::pin(async move {
+        let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
+        let mut session = first(connector).await.map_err(unseen)?;
+        let profile = ServerProfile::of(session.version().map_err(unseen)?);
+        let dialect = profile.settings.dialect;
+        let catalog = defined(&mut session, &asked.table, &profile).await.map_err(unseen)?;
+        let seen = programs(&mut session, dialect).await.map_err(unseen)?;
+        session.close().await;
+        let (kind, thing) = meant(asked, &catalog, &seen.all)?;
+        let known: Known = known(&catalog);
+        let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
+        if let Some(member) = &asked.member {
+            answer.name = format!("{}.{member}", asked.table);
         }
-        let Some(how) = program.uses(&known).of(&thing) else { continue };
-        let name = program.object.to_string();
-        if program.object.kind == ObjectKind::View && how == Use::Names {
-            let view = lower(&TableName::new(&program.object.database, &program.object.name));
-            wanted.push(Wanted { thing: Thing::Table(view), through: Some(name.clone()) });
+        let mut wanted = vec![Wanted { thing: thing.clone(), through: None }];
+        for program in &seen.all {
+            if !program.text.to_lowercase().contains(thing.needle()) {
+                continue;
+            }
+            let Some(how) = program.uses(&known).of(&thing) else { continue };
+            let name = program.object.to_string();
+            if program.object.kind == ObjectKind::View && how == Use::Names {
+                let view = lower(&TableName::new(&program.object.database, &program.object.name));
+                wanted.push(Wanted { thing: Thing::Table(view), through: Some(name.clone()) });
+            }
+            answer.objects.push(Holder { kind: program.object.kind.word().to_owned(), name, how });
         }
-        answer.objects.push(Holder { kind: program.object.kind.word().to_owned(), name, how });
-    }
-    answer.objects.extend(of_tables(&thing, &catalog));
-    answer.objects.sort();
-    answer.blind.extend(seen.hidden.iter().map(|hidden| Blind {
-        source: "objects in the server".to_owned(),
-        why: format!("{}.", hidden.why),
-        next: hidden.grant.clone().unwrap_or_default(),
-    }));
-    let digests = digests(connector, settings, &needles(&wanted)).await;
-    let mut finder = Finder::new(&wanted, &known, dialect, &asked.table.database.to_lowercase());
-    digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
-    answer.places = digests.places;
-    answer.blind.extend(digests.blind);
-    for file in files {
-        match read_queries(file, read, &mut |seen, source| finder.match_query(seen, source))? {
-            Ok(place) => answer.places.push(place),
-            Err(blind) => answer.blind.push(blind),
+        answer.objects.extend(of_tables(&thing, &catalog));
+        answer.objects.sort();
+        answer.blind.extend(seen.hidden.iter().map(|hidden| Blind {
+            source: "objects in the server".to_owned(),
+            why: format!("{}.", hidden.why),
+            next: hidden.grant.clone().unwrap_or_default(),
+        }));
+        let digests = digests(connector, settings, &needles(&wanted)).await;
+        let mut finder = Finder::new(&wanted, &known, dialect, &asked.table.database.to_lowercase());
+        digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
+        answer.places = digests.places;
+        answer.blind.extend(digests.blind);
+        for file in files {
+            match read_queries(file, read, &mut |seen, source| finder.match_query(seen, source))? {
+                Ok(place) => answer.places.push(place),
+                Err(blind) => answer.blind.push(blind),
+            }
         }
-    }
-    answer.queries = finder.end();
-    if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
-        counters(connector, &thing, &mut answer).await;
-    }
-    Ok(answer)
+        answer.queries = finder.end();
+        if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
+            counters(connector, &thing, &mut answer).await;
+        }
+        Ok(answer)
+    })
 }
 
 /// A session with the first node that takes statements.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use futures_util::future::LocalBoxFuture;
+
 use super::{activity, unseen};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
@@ -163,58 +165,62 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
 }
 
 /// Everything about a node, with rates over `sample`.
-pub(super) async fn observe(session: &mut Session, sample: Duration) -> Result<NodeFacts, ClusterError> {
-    let began = Instant::now();
-    let (settings, threads) = (settings_query(), activity::threads_query());
-    session.send_ahead(&[&settings, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS]).await?;
-    let (first, variables) = status_and_settings(session).await?;
-    let threads = activity::threads(session).await?;
-    let locks = activity::metadata_locks(session).await?;
-    let open_before = activity::open_tables(session).await?;
-    let disk_free = disk_free(session, variables.get("datadir").unwrap_or_default()).await?;
-    let (privileges, grants) = privileges(session).await?;
-    tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
-    session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
-    let last = status(session).await?;
-    let seen = facts(session, &last, &variables)?;
-    let rates = seen.counters.since(&counters(&first)?, began.elapsed().as_secs_f64());
-    // A second look at the threads: between two rows of a write set an applier seems to rest.
-    let mut glance = activity::glance(session).await?;
-    glance.busy |= rates.received > 0.0;
-    let mut open = open_before;
-    for look in 0..OPEN_LOOKS {
-        let Ok(tables) = &mut open else { break };
-        // Where holders of locks are reported, one more look is enough.
-        if look > 0 && (tables.is_empty() || locks.is_ok()) {
-            break;
+pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture<'_, Result<NodeFacts, ClusterError>> {
+    Box::pin(async move {
+        let began = Instant::now();
+        let (settings, threads) = (settings_query(), activity::threads_query());
+        session
+            .send_ahead(&[&settings, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS])
+            .await?;
+        let (first, variables) = status_and_settings(session).await?;
+        let threads = activity::threads(session).await?;
+        let locks = activity::metadata_locks(session).await?;
+        let open_before = activity::open_tables(session).await?;
+        let disk_free = disk_free(session, variables.get("datadir").unwrap_or_default()).await?;
+        let (privileges, grants) = privileges(session).await?;
+        tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
+        session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
+        let last = status(session).await?;
+        let seen = facts(session, &last, &variables)?;
+        let rates = seen.counters.since(&counters(&first)?, began.elapsed().as_secs_f64());
+        // A second look at the threads: between two rows of a write set an applier seems to rest.
+        let mut glance = activity::glance(session).await?;
+        glance.busy |= rates.received > 0.0;
+        let mut open = open_before;
+        for look in 0..OPEN_LOOKS {
+            let Ok(tables) = &mut open else { break };
+            // Where holders of locks are reported, one more look is enough.
+            if look > 0 && (tables.is_empty() || locks.is_ok()) {
+                break;
+            }
+            if look > 0 {
+                tokio::time::sleep(BETWEEN_OPEN_LOOKS).await;
+            }
+            match activity::open_tables(session).await? {
+                Ok(now) => tables.keep(&now),
+                Err(why) => open = Err(why),
+            }
         }
-        if look > 0 {
-            tokio::time::sleep(BETWEEN_OPEN_LOOKS).await;
+        // A client with short statements may have rested at each look at the threads so far.
+        if !glance.busy && open.as_ref().is_ok_and(|tables| !tables.is_empty()) {
+            glance.busy = activity::glance(session).await?.busy;
         }
-        match activity::open_tables(session).await? {
-            Ok(now) => tables.keep(&now),
-            Err(why) => open = Err(why),
-        }
-    }
-    // A client with short statements may have rested at each look at the threads so far.
-    if !glance.busy && open.as_ref().is_ok_and(|tables| !tables.is_empty()) {
-        glance.busy = activity::glance(session).await?.busy;
-    }
-    let sessions = activity::session_facts(&threads, &locks, open, &glance);
-    Ok(NodeFacts {
-        rates,
-        replicas: sessions.replicas,
-        blockers: sessions.blockers,
-        lock_holders: sessions.lock_holders,
-        in_use: sessions.in_use,
-        activity: sessions.activity,
-        client_sessions: sessions.client_sessions,
-        idle: sessions.idle,
-        follows: sessions.follows,
-        disk_free,
-        privileges,
-        grants,
-        ..seen
+        let sessions = activity::session_facts(&threads, &locks, open, &glance);
+        Ok(NodeFacts {
+            rates,
+            replicas: sessions.replicas,
+            blockers: sessions.blockers,
+            lock_holders: sessions.lock_holders,
+            in_use: sessions.in_use,
+            activity: sessions.activity,
+            client_sessions: sessions.client_sessions,
+            idle: sessions.idle,
+            follows: sessions.follows,
+            disk_free,
+            privileges,
+            grants,
+            ..seen
+        })
     })
 }
 

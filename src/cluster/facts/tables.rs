@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use futures_util::future::LocalBoxFuture;
+
 use super::{filename, unseen};
 use crate::cluster::{ClusterError, Rows, Session, quote_text};
 use crate::plan::facts::{Seen, TableFacts, TableName};
@@ -39,50 +41,52 @@ pub struct TablesSeen {
 ///
 /// # Errors
 /// When the node cannot be asked.
-pub async fn tables(session: &mut Session, which: Tables<'_>) -> Result<TablesSeen, ClusterError> {
-    let mut found = BTreeMap::new();
-    let Some(condition) = condition(which, "table_schema", "table_name") else {
-        return Ok(TablesSeen { tables: found, dictionary: Ok(()) });
-    };
-    let of_tables = format!(
-        "SELECT table_schema, table_name, table_type, engine, row_format, table_rows, data_length, index_length, table_collation, \
-         create_options FROM information_schema.tables WHERE table_type <> 'VIEW' AND {condition}"
-    );
-    let of_triggers = triggers_query(which);
-    session.send_ahead(&[&of_tables, &of_triggers, DICTIONARY]).await?;
-    let rows = session.query(&of_tables).await?;
-    for row in rows.iter() {
-        let facts = TableFacts {
-            kind: row.get(2)?,
-            engine: row.get(3)?,
-            row_format: row.get(4)?,
-            rows: row.get(5)?,
-            data_bytes: row.get(6)?,
-            index_bytes: row.get(7)?,
-            collation: row.get(8)?,
-            create_options: row.get::<Option<String>>(9)?.unwrap_or_default(),
-            ..TableFacts::default()
+pub fn tables<'a>(session: &'a mut Session, which: Tables<'a>) -> LocalBoxFuture<'a, Result<TablesSeen, ClusterError>> {
+    Box::pin(async move {
+        let mut found = BTreeMap::new();
+        let Some(condition) = condition(which, "table_schema", "table_name") else {
+            return Ok(TablesSeen { tables: found, dictionary: Ok(()) });
         };
-        found.insert(TableName { database: row.get(0)?, table: row.get(1)? }, facts);
-    }
-    add_triggers(&mut found, &session.query(&of_triggers).await?)?;
-    let dictionary = match session.query_sets(DICTIONARY).await {
-        Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
-        Err(error @ ClusterError::Server { .. }) => {
-            without_dictionary(session, which, &mut found).await?;
-            Err(unseen(&error))
+        let of_tables = format!(
+            "SELECT table_schema, table_name, table_type, engine, row_format, table_rows, data_length, index_length, table_collation, \
+         create_options FROM information_schema.tables WHERE table_type <> 'VIEW' AND {condition}"
+        );
+        let of_triggers = triggers_query(which);
+        session.send_ahead(&[&of_tables, &of_triggers, DICTIONARY]).await?;
+        let rows = session.query(&of_tables).await?;
+        for row in rows.iter() {
+            let facts = TableFacts {
+                kind: row.get(2)?,
+                engine: row.get(3)?,
+                row_format: row.get(4)?,
+                rows: row.get(5)?,
+                data_bytes: row.get(6)?,
+                index_bytes: row.get(7)?,
+                collation: row.get(8)?,
+                create_options: row.get::<Option<String>>(9)?.unwrap_or_default(),
+                ..TableFacts::default()
+            };
+            found.insert(TableName { database: row.get(0)?, table: row.get(1)? }, facts);
         }
-        Err(error) => return Err(error),
-    };
-    by_partition(session, which, &mut found).await?;
-    for facts in found.values_mut() {
-        // The marks of an instant change stand in the table's own pages and in no table of information_schema. Only
-        // a format that never takes one is known to be free of them.
-        let compressed = facts.row_format.as_deref() == Some("Compressed");
-        let innodb = facts.engine.as_deref() == Some("InnoDB");
-        facts.instant_history = (compressed || !innodb).then_some(false);
-    }
-    Ok(TablesSeen { tables: found, dictionary })
+        add_triggers(&mut found, &session.query(&of_triggers).await?)?;
+        let dictionary = match session.query_sets(DICTIONARY).await {
+            Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
+            Err(error @ ClusterError::Server { .. }) => {
+                without_dictionary(session, which, &mut found).await?;
+                Err(unseen(&error))
+            }
+            Err(error) => return Err(error),
+        };
+        by_partition(session, which, &mut found).await?;
+        for facts in found.values_mut() {
+            // The marks of an instant change stand in the table's own pages and in no table of information_schema. Only
+            // a format that never takes one is known to be free of them.
+            let compressed = facts.row_format.as_deref() == Some("Compressed");
+            let innodb = facts.engine.as_deref() == Some("InnoDB");
+            facts.instant_history = (compressed || !innodb).then_some(false);
+        }
+        Ok(TablesSeen { tables: found, dictionary })
+    })
 }
 
 /// The WHERE clause for the tables; `None` when there is nothing to look at.

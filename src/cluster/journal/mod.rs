@@ -12,6 +12,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -171,13 +172,15 @@ impl Journal {
     }
 
     /// A session with a node that is part of the primary component.
-    pub(super) async fn session(&mut self) -> Result<&mut Session, ClusterError> {
-        if !self.session.as_ref().is_some_and(Session::is_usable) {
-            self.session = Some(self.connect().await?);
-        }
-        self.session
-            .as_mut()
-            .ok_or_else(|| ClusterError::Unsupported("No node accepts writes to the journal.".to_owned()))
+    pub(super) fn session(&mut self) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
+        Box::pin(async move {
+            if !self.session.as_ref().is_some_and(Session::is_usable) {
+                self.session = Some(self.connect().await?);
+            }
+            self.session
+                .as_mut()
+                .ok_or_else(|| ClusterError::Unsupported("No node accepts writes to the journal.".to_owned()))
+        })
     }
 
     async fn connect(&self) -> Result<Session, ClusterError> {

@@ -7,6 +7,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use mysql_async::prelude::{Protocol, Queryable};
 use mysql_async::{Conn, Params, QueryResult};
 
@@ -184,19 +185,25 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::query`].
-    pub async fn execute(&mut self, sql: &str, limit: Option<Duration>) -> Result<Outcome, ClusterError> {
-        self.pipeline.clear();
-        self.way_back = None;
-        self.run(limit, async |conn| {
-            let result = conn.query_iter(sql).await?;
-            result.drop_result().await?;
-            Ok(Outcome {
-                affected_rows: conn.affected_rows(),
-                warnings: conn.get_warnings(),
-                info: conn.info().into_owned(),
+    pub fn execute<'a>(
+        &'a mut self,
+        sql: &'a str,
+        limit: Option<Duration>,
+    ) -> BoxFuture<'a, Result<Outcome, ClusterError>> {
+        Box::pin(async move {
+            self.pipeline.clear();
+            self.way_back = None;
+            self.run(limit, async |conn| {
+                let result = conn.query_iter(sql).await?;
+                result.drop_result().await?;
+                Ok(Outcome {
+                    affected_rows: conn.affected_rows(),
+                    warnings: conn.get_warnings(),
+                    info: conn.info().into_owned(),
+                })
             })
+            .await
         })
-        .await
     }
 
     /// Ends the session, or keeps it for the command's next step.
@@ -212,51 +219,65 @@ impl Session {
     }
 
     /// Says good-bye to the server, so that it does not count an aborted connection.
-    async fn disconnect(mut self) {
-        if let Some(conn) = self.conn.take() {
-            // Whether the good-bye arrives makes no difference to anybody.
-            let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
-        }
+    fn disconnect(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Some(conn) = self.conn.take() {
+                // Whether the good-bye arrives makes no difference to anybody.
+                let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
+            }
+        })
     }
 
     /// Runs a query, with its retries. The limit holds for all of them together.
-    async fn read(&mut self, sql: &str, values: Option<Params>, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
-        if let Some(answer) = self.pipeline.take(sql) {
-            return answer;
-        }
-        self.way_back.take_if(|_| !is_read_only(sql));
-        let (node, mut retries) = (Arc::clone(&self.node), self.retries);
-        self.run(Some(limit), async |conn| {
-            loop {
-                let mut sets = Vec::new();
-                let read = match &values {
-                    None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
-                    Some(values) => read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await,
-                };
-                match read.map(|()| sets) {
-                    Err(mysql_async::Error::Server(error))
-                        if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
-                    {
-                        retries -= 1;
-                        tokio::time::sleep(Duration::from_millis(20)).await;
-                    }
-                    sets => return sets,
-                }
+    fn read<'a>(
+        &'a mut self,
+        sql: &'a str,
+        values: Option<Params>,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Vec<Rows>, ClusterError>> {
+        Box::pin(async move {
+            if let Some(answer) = self.pipeline.take(sql) {
+                return answer;
             }
+            self.way_back.take_if(|_| !is_read_only(sql));
+            let (node, mut retries) = (Arc::clone(&self.node), self.retries);
+            self.run(Some(limit), async |conn| {
+                loop {
+                    let mut sets = Vec::new();
+                    let read = match &values {
+                        None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
+                        Some(values) => read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await,
+                    };
+                    match read.map(|()| sets) {
+                        Err(mysql_async::Error::Server(error))
+                            if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
+                        {
+                            retries -= 1;
+                            tokio::time::sleep(Duration::from_millis(20)).await;
+                        }
+                        sets => return sets,
+                    }
+                }
+            })
+            .await
         })
-        .await
     }
 
     /// Runs statements up to the first error. Returns the results before it, and that error.
-    async fn script(&mut self, sql: &str) -> Result<(Vec<Rows>, Option<ClusterError>), ClusterError> {
-        self.way_back.take_if(|_| !is_read_only(sql));
-        let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
-        let limit = Some(self.login.timeouts.query);
-        match self.run(limit, async |conn| read_sets(conn.query_iter(sql).await, &node, &mut sets).await).await {
-            Ok(()) => Ok((sets, None)),
-            Err(error) if self.is_usable() => Ok((sets, Some(error))),
-            Err(error) => Err(error),
-        }
+    fn script<'a>(
+        &'a mut self,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<(Vec<Rows>, Option<ClusterError>), ClusterError>> {
+        Box::pin(async move {
+            self.way_back.take_if(|_| !is_read_only(sql));
+            let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
+            let limit = Some(self.login.timeouts.query);
+            match self.run(limit, async |conn| read_sets(conn.query_iter(sql).await, &node, &mut sets).await).await {
+                Ok(()) => Ok((sets, None)),
+                Err(error) if self.is_usable() => Ok((sets, Some(error))),
+                Err(error) => Err(error),
+            }
+        })
     }
 
     async fn run<T>(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::sleep;
 
 use super::context::Context;
@@ -28,61 +29,68 @@ impl<'a> Executor<'a> {
     }
 
     /// Executes one action of the state machine.
-    pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
-        let Self { cx, turns, rsu, surveyor } = self;
-        cx.pass = state.pass;
-        cx.pacer.meanwhile = state.meanwhile();
-        if matches!(action, Action::Preflight { .. } | Action::Clear)
-            && let Some(failure) = before_first_node(cx, state).await
-        {
-            return failure;
-        }
-        match *action {
-            Action::Survey => surveyor.survey(cx, turns, state).await,
-            Action::Compare { node } => survey::compare(cx, node).await,
-            Action::Pause { millis, ref why } => {
-                cx.run.reporter.waiting(why);
-                sleep(Duration::from_millis(millis)).await;
-                Answer::Done
+    pub(crate) fn act<'f>(
+        &'f mut self,
+        state: &'f State,
+        action: &'f Action,
+        stop: &'f Stop,
+    ) -> LocalBoxFuture<'f, Answer> {
+        Box::pin(async move {
+            let Self { cx, turns, rsu, surveyor } = self;
+            cx.pass = state.pass;
+            cx.pacer.meanwhile = state.meanwhile();
+            if matches!(action, Action::Preflight { .. } | Action::Clear)
+                && let Some(failure) = before_first_node(cx, state).await
+            {
+                return failure;
             }
-            Action::Checkpoint(before) => {
-                write_watch::lower_ended(cx).await;
-                checkpoint::before_step(cx, state, before).await
+            match *action {
+                Action::Survey => surveyor.survey(cx, turns, state).await,
+                Action::Compare { node } => survey::compare(cx, node).await,
+                Action::Pause { millis, ref why } => {
+                    cx.run.reporter.waiting(why);
+                    sleep(Duration::from_millis(millis)).await;
+                    Answer::Done
+                }
+                Action::Checkpoint(before) => {
+                    write_watch::lower_ended(cx).await;
+                    checkpoint::before_step(cx, state, before).await
+                }
+                Action::Preflight { node } => preflight::preflight(cx, node).await,
+                Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+                Action::Desync { node } => turn::desync(cx, node).await,
+                Action::CatchUp { node } => turns.catch_up(cx, node).await,
+                Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
+                Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+                Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
+                Action::OpenWindow => conversion_window::open(cx, state).await,
+                Action::CloseWindow => conversion_window::close(cx, state).await,
+                Action::Guard => guards::guard(cx).await,
+                Action::Unguard => guards::unguard(cx).await,
+                Action::Shield { node } => guards::shield(cx, node, state).await,
+                Action::Begin { node, statement, direction } => {
+                    rsu.begin(cx, turns, node, statement, direction, stop).await
+                }
+                Action::Release { node, statement, .. } => {
+                    surveyor.rows.ask_before_the_last(cx, state, node, statement);
+                    rsu.release(cx, turns, node, stop).await
+                }
+                Action::Kill { node } => rsu.kill(cx, node).await,
+                Action::Clear => clear(cx, state).await,
+                Action::Toi { direction } => {
+                    let answer = match toi::run(cx, direction).await {
+                        Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
+                        other => other,
+                    };
+                    write_watch::lower(cx).await;
+                    answer
+                }
+                Action::Copy => copy::fill(cx).await,
+                Action::Swap => copy::swap(cx).await,
+                Action::Tidy => copy::tidy(cx).await,
+                Action::ChangeRows => backfill::run(cx).await,
             }
-            Action::Preflight { node } => preflight::preflight(cx, node).await,
-            Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
-            Action::Desync { node } => turn::desync(cx, node).await,
-            Action::CatchUp { node } => turns.catch_up(cx, node).await,
-            Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
-            Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
-            Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
-            Action::OpenWindow => conversion_window::open(cx, state).await,
-            Action::CloseWindow => conversion_window::close(cx, state).await,
-            Action::Guard => guards::guard(cx).await,
-            Action::Unguard => guards::unguard(cx).await,
-            Action::Shield { node } => guards::shield(cx, node, state).await,
-            Action::Begin { node, statement, direction } => {
-                rsu.begin(cx, turns, node, statement, direction, stop).await
-            }
-            Action::Release { node, statement, .. } => {
-                surveyor.rows.ask_before_the_last(cx, state, node, statement);
-                rsu.release(cx, turns, node, stop).await
-            }
-            Action::Kill { node } => rsu.kill(cx, node).await,
-            Action::Clear => clear(cx, state).await,
-            Action::Toi { direction } => {
-                let answer = match toi::run(cx, direction).await {
-                    Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
-                    other => other,
-                };
-                write_watch::lower(cx).await;
-                answer
-            }
-            Action::Copy => copy::fill(cx).await,
-            Action::Swap => copy::swap(cx).await,
-            Action::Tidy => copy::tidy(cx).await,
-            Action::ChangeRows => backfill::run(cx).await,
-        }
+        })
     }
 }
 

@@ -11,6 +11,7 @@ pub(crate) mod session;
 pub(crate) mod step;
 pub(crate) mod tool_request;
 
+use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
 
 use super::runtime::active_run::ActiveRun;
@@ -153,73 +154,75 @@ async fn begin(
 }
 
 /// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
-pub(super) async fn go(
-    mut executor: Executor<'_>,
+pub(super) fn go<'a>(
+    mut executor: Executor<'a>,
     mut machine: Machine,
     command: &'static str,
     left: Vec<String>,
-    signals: &mut Signals,
-) -> Ending {
-    let plan = executor.cx.plan;
-    let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
-    executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
-    // Print the remaining statements, because a user who was not prompted has not seen them.
-    for statement in left {
-        executor.cx.hint(format!("left to do: {statement}"));
-    }
-    let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
-    let Executor { mut cx, turns, .. } = executor;
-    cx.seconds.total = cx.run.reporter.elapsed();
-    let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
-    let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
-    if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
-        ending.outcome = Outcome::Undone;
-        ending.left = vec!["A part of its rows may have changed.".to_owned()];
-    }
-    wind_up(&mut cx, &mut ending, machine.state().goal).await;
-    if ending.outcome.is_final()
-        && machine.state().touched
-        && let Err(error) = binlog::close(&mut cx).await
-    {
-        ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
-    }
-    if ending.outcome.is_final() {
-        ending.left.extend(resume::lost_members::back_too_early(&plan.without, &cx.nodes.connector).await);
-    }
-    let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
-    cx.seconds.total += cx.seconds.verify_rows;
-    let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
-    let summary = json!({
-        "standing": standing,
-        "command": command,
-        "outcome": ending.outcome,
-        "text": ending.text,
-        "node": stopped_at,
-        "left": ending.left,
-        "seconds": cx.seconds,
-        "measured": cx.measured,
-        "rows_compared": rows_compared,
-    });
-    let body = drive::body(machine.state(), &turns.out, cx.gtids);
-    cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
-    if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
-        // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
-        ending.left.push(format!("The end of the run is not in the journal. {error}"));
-    }
-    if let Some(standing) = standing {
-        cx.report(Event::Standing(standing));
-    }
-    let finished = Event::RunFinished {
-        outcome: ending.outcome,
-        exit_code: ending.outcome.code().number(),
-        text: ending.text.clone(),
-        left: ending.left.clone(),
-        seconds: cx.seconds.clone(),
-        rows_compared,
-    };
-    cx.report(finished);
-    cx.close_sessions().await;
-    ending
+    signals: &'a mut Signals,
+) -> LocalBoxFuture<'a, Ending> {
+    Box::pin(async move {
+        let plan = executor.cx.plan;
+        let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
+        executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
+        // Print the remaining statements, because a user who was not prompted has not seen them.
+        for statement in left {
+            executor.cx.hint(format!("left to do: {statement}"));
+        }
+        let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
+        let Executor { mut cx, turns, .. } = executor;
+        cx.seconds.total = cx.run.reporter.elapsed();
+        let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
+        let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
+        if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
+            ending.outcome = Outcome::Undone;
+            ending.left = vec!["A part of its rows may have changed.".to_owned()];
+        }
+        wind_up(&mut cx, &mut ending, machine.state().goal).await;
+        if ending.outcome.is_final()
+            && machine.state().touched
+            && let Err(error) = binlog::close(&mut cx).await
+        {
+            ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
+        }
+        if ending.outcome.is_final() {
+            ending.left.extend(resume::lost_members::back_too_early(&plan.without, &cx.nodes.connector).await);
+        }
+        let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
+        cx.seconds.total += cx.seconds.verify_rows;
+        let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
+        let summary = json!({
+            "standing": standing,
+            "command": command,
+            "outcome": ending.outcome,
+            "text": ending.text,
+            "node": stopped_at,
+            "left": ending.left,
+            "seconds": cx.seconds,
+            "measured": cx.measured,
+            "rows_compared": rows_compared,
+        });
+        let body = drive::body(machine.state(), &turns.out, cx.gtids);
+        cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
+        if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
+            // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
+            ending.left.push(format!("The end of the run is not in the journal. {error}"));
+        }
+        if let Some(standing) = standing {
+            cx.report(Event::Standing(standing));
+        }
+        let finished = Event::RunFinished {
+            outcome: ending.outcome,
+            exit_code: ending.outcome.code().number(),
+            text: ending.text.clone(),
+            left: ending.left.clone(),
+            seconds: cx.seconds.clone(),
+            rows_compared,
+        };
+        cx.report(finished);
+        cx.close_sessions().await;
+        ending
+    })
 }
 
 /// Runs the session steps after the last statement, and removes watches and saved session state. On failure the run stays open.

@@ -34,6 +34,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use files::Selected;
+use futures_util::future::LocalBoxFuture;
 use globset::GlobMatcher;
 use stages::Planning;
 use tables::KnownTables;
@@ -148,42 +149,52 @@ struct Choices<'a> {
 /// # Errors
 /// A text that cannot be planned (exit 2), or a cluster of which too little can be seen (exit 4). What is merely
 /// refused is in the plan and in the findings.
-pub async fn plan(connector: &Connector, settings: &Settings, request: &Request) -> Result<Planned, Failure> {
-    let Request { wanted, ref accepted, check_timeout, way, carried, .. } = *request;
-    let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
-    let planning =
-        Planning::observe(connector, settings, Choices { wanted, accepted, check_timeout, stage, carried }).await?;
-    let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
-    let database = database.as_deref();
+pub fn plan<'a>(
+    connector: &'a Connector,
+    settings: &'a Settings,
+    request: &'a Request,
+) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
+    Box::pin(async move {
+        let Request { wanted, ref accepted, check_timeout, way, carried, .. } = *request;
+        let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
+        let planning =
+            Planning::observe(connector, settings, Choices { wanted, accepted, check_timeout, stage, carried }).await?;
+        let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
+        let database = database.as_deref();
 
-    let Selected { texts, files, findings } = planning.select(request).await?;
-    if texts.is_empty() && files.once.is_some() {
-        return Ok(Planned { plan: planning.only_records(files, Vec::new()), findings, losses_alone: BTreeMap::new() });
-    }
-    Analyzer { texts: &texts, way, database, profile: &planning.profile }.check_size().map_err(unreadable)?;
-    let texts = planning.expand_calls(texts, way, database).await;
-    let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
-    let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
-    let kept = planning.keep_dropped(&analyzer, &tables).await?;
-    let analyze = |catalog: &mut Catalog| {
-        analyzer.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
-    };
-    let analyses = analyze(&mut tables.catalog)?;
-    if analyses.statements.is_empty() {
-        may_be_empty(&texts, way, &analyses.files)?;
-        let plan = planning.only_records(PlannedFiles::default(), analyses.files);
-        return Ok(Planned { plan, findings, losses_alone: BTreeMap::new() });
-    }
-    let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
-    let (unparsed, rehearsed) = tokio::join!(
-        planning.check_syntax(&analyses.statements),
-        planning.rehearse(&tables, analyses.statements.clone(), anew)
-    );
-    let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
-    rehearsed.refused.extend(unparsed);
-    let mut planned = decide(&planning, tables, rehearsed, files, analyses.files).await?;
-    planned.findings.extend(findings);
-    Ok(planned)
+        let Selected { texts, files, findings } = planning.select(request).await?;
+        if texts.is_empty() && files.once.is_some() {
+            return Ok(Planned {
+                plan: planning.only_records(files, Vec::new()),
+                findings,
+                losses_alone: BTreeMap::new(),
+            });
+        }
+        Analyzer { texts: &texts, way, database, profile: &planning.profile }.check_size().map_err(unreadable)?;
+        let texts = planning.expand_calls(texts, way, database).await;
+        let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
+        let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
+        let kept = planning.keep_dropped(&analyzer, &tables).await?;
+        let analyze = |catalog: &mut Catalog| {
+            analyzer.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
+        };
+        let analyses = analyze(&mut tables.catalog)?;
+        if analyses.statements.is_empty() {
+            may_be_empty(&texts, way, &analyses.files)?;
+            let plan = planning.only_records(PlannedFiles::default(), analyses.files);
+            return Ok(Planned { plan, findings, losses_alone: BTreeMap::new() });
+        }
+        let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
+        let (unparsed, rehearsed) = tokio::join!(
+            planning.check_syntax(&analyses.statements),
+            planning.rehearse(&tables, analyses.statements.clone(), anew)
+        );
+        let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
+        rehearsed.refused.extend(unparsed);
+        let mut planned = decide(&planning, tables, rehearsed, files, analyses.files).await?;
+        planned.findings.extend(findings);
+        Ok(planned)
+    })
 }
 
 /// Makes a saved plan once more, on everything that it rests on as it is today. Reads only.
@@ -192,48 +203,58 @@ pub async fn plan(connector: &Connector, settings: &Settings, request: &Request)
 ///
 /// # Errors
 /// Too little can be seen (exit 4).
-pub(crate) async fn recheck(
-    connector: &Connector,
-    settings: &Settings,
-    saved: &Plan,
-    accepted: &[String],
-) -> Result<Planned, Failure> {
-    let accepted: Vec<String> = saved.accepted.iter().chain(accepted).cloned().collect();
-    let check_timeout = saved.check_timeout.unwrap_or(CHECK_TIMEOUT);
-    let choices =
-        Choices { wanted: saved.wanted, accepted: &accepted, check_timeout, stage: Stage::BeforeRun, carried: None };
-    let planning = Planning::observe(connector, settings, choices).await?;
+pub(crate) fn recheck<'a>(
+    connector: &'a Connector,
+    settings: &'a Settings,
+    saved: &'a Plan,
+    accepted: &'a [String],
+) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
+    Box::pin(async move {
+        let accepted: Vec<String> = saved.accepted.iter().chain(accepted).cloned().collect();
+        let check_timeout = saved.check_timeout.unwrap_or(CHECK_TIMEOUT);
+        let choices = Choices {
+            wanted: saved.wanted,
+            accepted: &accepted,
+            check_timeout,
+            stage: Stage::BeforeRun,
+            carried: None,
+        };
+        let planning = Planning::observe(connector, settings, choices).await?;
 
-    // The saved plan's calls are already expanded and its statements rewritten, so those stages are skipped.
-    let mut tables =
-        planning.read_tables(Named { unqualified: None, ..named_in_plan(saved, &planning.profile) }, None).await?;
-    let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
-    let analyses = analyze(&mut tables.catalog)?;
-    let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
-    decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
+        // The saved plan's calls are already expanded and its statements rewritten, so those stages are skipped.
+        let mut tables =
+            planning.read_tables(Named { unqualified: None, ..named_in_plan(saved, &planning.profile) }, None).await?;
+        let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
+        let analyses = analyze(&mut tables.catalog)?;
+        let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
+        decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
+    })
 }
 
 /// The final stages for new and saved plans: row checks, dependents, choice of methods, seal and preflight.
-async fn decide(
-    planning: &Planning<'_>,
+fn decide<'a>(
+    planning: &'a Planning<'a>,
     mut tables: KnownTables,
     rehearsed: Rehearsed,
     files: PlannedFiles,
     read_as: Vec<FileSummary>,
-) -> Result<Planned, Failure> {
-    let Rehearsed { mut analyses, refused, finding } = rehearsed;
-    tables.findings.extend(finding);
-    let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
-    planning.find_users(&mut tables, &mut analyses, &mut obstacles).await;
-    planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
-    let losses_alone = analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
-    let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
-    plan.take_files(files);
-    plan.take_summaries(read_as);
-    tables.findings.extend(tenants::differences(&plan, &tables.definitions));
-    planning.order_and_seal(&tables, &mut plan).await;
-    let findings = planning.preflight(tables, &plan).await?;
-    Ok(Planned { plan, findings, losses_alone })
+) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
+    Box::pin(async move {
+        let Rehearsed { mut analyses, refused, finding } = rehearsed;
+        tables.findings.extend(finding);
+        let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
+        planning.find_users(&mut tables, &mut analyses, &mut obstacles).await;
+        planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
+        let losses_alone =
+            analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
+        let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
+        plan.take_files(files);
+        plan.take_summaries(read_as);
+        tables.findings.extend(tenants::differences(&plan, &tables.definitions));
+        planning.order_and_seal(&tables, &mut plan).await;
+        let findings = planning.preflight(tables, &plan).await?;
+        Ok(Planned { plan, findings, losses_alone })
+    })
 }
 
 /// Whether each text has comments and nothing else. Applications ship such files for a version that needs no change.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
@@ -22,8 +23,11 @@ const LOOK: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The run that is open, and whether a process is working on it. `None` where there is none, or no journal yet.
-pub(crate) async fn open_run(connector: &Connector, settings: &Settings) -> Result<Option<OpenRun>, ClusterError> {
-    find_open_run(connector, settings, false).await
+pub(crate) fn open_run<'a>(
+    connector: &'a Connector,
+    settings: &'a Settings,
+) -> LocalBoxFuture<'a, Result<Option<OpenRun>, ClusterError>> {
+    Box::pin(async move { find_open_run(connector, settings, false).await })
 }
 
 /// The run of that id, if the journal says that it is running, and its process has ended.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use futures_util::future::LocalBoxFuture;
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
@@ -245,51 +246,53 @@ impl<'a> Runner<'a> {
         Ok(Event::Did(result))
     }
 
-    async fn perform(&mut self, node: &str, step: Step) -> StepResult {
-        let begun = Instant::now();
-        self.report(UpgradeEvent::StepStarted { step }, node, step.name());
-        self.run.writer.avoid(takes_out(step).then_some(node)).await;
-        // Check the drain again after a resume, and after host commands that may have taken half an hour.
-        self.touched |= step >= Step::Stop;
-        let out = (Step::Stop..=Step::CatchUp).contains(&step);
-        let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
-        let held = if out && look { self.hold_drain(node, step > Step::Start).await } else { Ok(()) };
-        let outcome = match step {
-            _ if held.is_err() => held.map(|()| String::new()),
-            Step::Check => self.check(node).await,
-            Step::Capture => self.capture(node).await,
-            Step::Prepare => self.prepare(node).await,
-            Step::Drain => self.drain(node).await,
-            Step::Stop => self.stop(node).await,
-            Step::Install => self.install(node).await,
-            Step::Configure => self.configure(node).await,
-            Step::Start => self.start(node).await,
-            Step::Join => self.join(node).await,
-            Step::ReadLog => self.read_log(node).await,
-            Step::UpgradeTables => self.upgrade_tables(node).await,
-            Step::Verify => self.verify(node).await,
-            Step::CatchUp => self.catch_up(node).await,
-            Step::Admit => self.admit(node).await,
-            Step::Settle => self.settle(node).await,
-            Step::Health => self.health(node).await,
-        };
-        let took = begun.elapsed().as_secs_f64();
-        *self.seconds.entry(node.to_owned()).or_default().entry(step.name()).or_default() += took;
-        match outcome {
-            Ok(note) => {
-                StepResult::Done { note, seconds_milli: u64::try_from(begun.elapsed().as_millis()).unwrap_or(0) }
-            }
-            Err(reason) => {
-                let serving = faults_of(&self.look_at(node).await).is_empty();
-                if step >= Step::Stop {
-                    let log = self.log(node).await;
-                    let _ = self.keep_state(node, "failed", None, &log).await;
+    fn perform<'f>(&'f mut self, node: &'f str, step: Step) -> LocalBoxFuture<'f, StepResult> {
+        Box::pin(async move {
+            let begun = Instant::now();
+            self.report(UpgradeEvent::StepStarted { step }, node, step.name());
+            self.run.writer.avoid(takes_out(step).then_some(node)).await;
+            // Check the drain again after a resume, and after host commands that may have taken half an hour.
+            self.touched |= step >= Step::Stop;
+            let out = (Step::Stop..=Step::CatchUp).contains(&step);
+            let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
+            let held = if out && look { self.hold_drain(node, step > Step::Start).await } else { Ok(()) };
+            let outcome = match step {
+                _ if held.is_err() => held.map(|()| String::new()),
+                Step::Check => self.check(node).await,
+                Step::Capture => self.capture(node).await,
+                Step::Prepare => self.prepare(node).await,
+                Step::Drain => self.drain(node).await,
+                Step::Stop => self.stop(node).await,
+                Step::Install => self.install(node).await,
+                Step::Configure => self.configure(node).await,
+                Step::Start => self.start(node).await,
+                Step::Join => self.join(node).await,
+                Step::ReadLog => self.read_log(node).await,
+                Step::UpgradeTables => self.upgrade_tables(node).await,
+                Step::Verify => self.verify(node).await,
+                Step::CatchUp => self.catch_up(node).await,
+                Step::Admit => self.admit(node).await,
+                Step::Settle => self.settle(node).await,
+                Step::Health => self.health(node).await,
+            };
+            let took = begun.elapsed().as_secs_f64();
+            *self.seconds.entry(node.to_owned()).or_default().entry(step.name()).or_default() += took;
+            match outcome {
+                Ok(note) => {
+                    StepResult::Done { note, seconds_milli: u64::try_from(begun.elapsed().as_millis()).unwrap_or(0) }
                 }
-                self.report(UpgradeEvent::StepFailed { step }, node, reason.clone());
-                self.failed_at = Some(node.to_owned());
-                StepResult::Failed { reason, serving }
+                Err(reason) => {
+                    let serving = faults_of(&self.look_at(node).await).is_empty();
+                    if step >= Step::Stop {
+                        let log = self.log(node).await;
+                        let _ = self.keep_state(node, "failed", None, &log).await;
+                    }
+                    self.report(UpgradeEvent::StepFailed { step }, node, reason.clone());
+                    self.failed_at = Some(node.to_owned());
+                    StepResult::Failed { reason, serving }
+                }
             }
-        }
+        })
     }
 
     /// The value that `remember` has stored in the journal for this node and key.
