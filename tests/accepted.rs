@@ -1,7 +1,7 @@
 //! Statements that a real server accepted, replayed from MariaDB's own test suites by `tests/accepted-replay`.
 //!
 //! The suites are not part of this repository (their licence is another), so this runs only when `ACCEPTED` names the
-//! file that the replay wrote: `ACCEPTED=/tmp/accepted.jsonl cargo test --release --test tests accepted:: -- --nocapture`.
+//! file that the replay wrote: `ACCEPTED=/tmp/accepted.jsonl cargo test --release --test tests accepted:: -- --ignored`.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,12 @@ use galera_schema::{ddl, sql};
 use serde_json::Value;
 
 fn records() -> Vec<Value> {
-    let Ok(path) = std::env::var("ACCEPTED") else { return Vec::new() };
+    let path = std::env::var("ACCEPTED").expect("ACCEPTED names the file that tests/accepted-replay wrote");
     let text = std::fs::read_to_string(path).expect("the file that ACCEPTED names");
     let records = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("a line of JSON"));
-    records.filter(|record| record["err"] == 0).collect()
+    let accepted: Vec<Value> = records.filter(|record| record["err"] == 0).collect();
+    assert!(!accepted.is_empty(), "the server has accepted no statement");
+    accepted
 }
 
 fn dialect(record: &Value) -> Dialect {
@@ -67,6 +69,7 @@ fn expected_kind(sql: &str, dialect: Dialect) -> Option<String> {
 }
 
 #[test]
+#[ignore = "needs the file that tests/accepted-replay writes"]
 fn kinds_and_clauses() {
     let records = records();
     let (mut opaque, mut wrong, mut ddl) = (0, 0, 0);
@@ -171,6 +174,7 @@ fn comparable(table: &Table) -> Vec<String> {
 
 /// The table after a statement, by the model, against the table that SHOW CREATE TABLE describes.
 #[test]
+#[ignore = "needs the file that tests/accepted-replay writes"]
 fn the_model_follows_the_server() {
     let version = std::env::var("ACCEPTED_VERSION").unwrap_or_else(|_| "10.11.19".to_owned());
     let version: ServerVersion = version.parse().expect("a version");
@@ -225,4 +229,5 @@ fn the_model_follows_the_server() {
         }
     }
     eprintln!("{same} tables as the server has them, {differ} not, {unknown} not known to the model");
+    assert!(same > 0 && differ * 100 <= same, "more than 1 % of the tables differ from the server's");
 }

@@ -3,7 +3,7 @@
 use std::fs::{create_dir_all, write};
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// The exit code, standard output and standard error of a command whose words have no spaces.
 fn schema(folder: &Path, line: &str) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schema"));
+    let mut command = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
     command.args(line.split(' ')).current_dir(folder).env_remove("SCHEMA_CONFIG").stdin(Stdio::null());
     let output = command.output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -275,6 +275,7 @@ fn what_exceeds_a_limit_is_refused() {
 }
 
 #[test]
+#[ignore = "needs sql-migrate: tests/run full"]
 fn sql_migrate_would_send_the_same_statements() {
     let config = "development:\n  dialect: sqlite3\n  datasource: x.db\n  dir: m\n";
     for text in [
@@ -285,7 +286,8 @@ fn sql_migrate_would_send_the_same_statements() {
     ] {
         let dir = folder(&[("dbconfig.yml", config), ("m/1_thumbs_down.sql", text)]);
         let theirs = |arguments: &[&str]| {
-            let output = Command::new("sql-migrate").args(arguments).current_dir(dir.path()).output().unwrap();
+            let output =
+                crate::deadline::command("sql-migrate").args(arguments).current_dir(dir.path()).output().unwrap();
             assert!(output.status.success(), "{output:?}");
             String::from_utf8(output.stdout).unwrap()
         };

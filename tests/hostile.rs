@@ -3,12 +3,12 @@
 use std::fs::{self, write};
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-/// Runs the program in a folder; what takes longer than ten seconds is ended.
+/// Runs the program in a folder.
 fn schema(folder: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new("timeout");
-    command.args(["60", env!("CARGO_BIN_EXE_schema")]).args(arguments).current_dir(folder);
+    let mut command = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
+    command.args(arguments).current_dir(folder);
     command.env_remove("SCHEMA_CONFIG").env("NO_COLOR", "1").stdin(Stdio::null()).output().unwrap()
 }
 
@@ -64,7 +64,7 @@ fn a_few_bytes_of_sql_take_no_gigabytes() {
     for file in ["like.sql", "parts.sql"] {
         // In kilobytes; the program itself maps a good part of it.
         let limited = format!("ulimit -v 400000; exec timeout 120 {} lint {file}", env!("CARGO_BIN_EXE_schema"));
-        let output = Command::new("sh").args(["-c", &limited]).current_dir(dir.path()).output().unwrap();
+        let output = crate::deadline::command("sh").args(["-c", &limited]).current_dir(dir.path()).output().unwrap();
         assert!(matches!(output.status.code(), Some(0 | 1)), "{file}: {:?} {}", output.status, said(&output));
     }
 }

@@ -14,17 +14,20 @@
 mod accepted;
 mod architecture;
 mod balancer;
+#[allow(dead_code, reason = "the live tests use the rest")]
+mod deadline;
 mod files;
 mod grammar;
 mod hostile;
 mod lint;
 mod messages;
 mod offline;
-mod oracle;
 mod page;
 mod properties;
 #[allow(dead_code, reason = "the live tests use the rest")]
 mod real_proxysql;
+mod refusal_fixtures;
 mod refusals;
 mod rogue;
+#[allow(dead_code, reason = "the live tests use the rest")]
 mod servers;

@@ -3,7 +3,7 @@
 use std::fs::{Permissions, read_to_string, set_permissions, write};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ fn sent(example: &str, program: &str, message: &str) -> Option<(String, String)>
     let url = folder.path().join("url");
     write(&url, "https://chat.example.com/hook").unwrap();
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
-    let mut child = Command::new("sh")
+    let mut child = crate::deadline::command("sh")
         .args(["-c", &example.replace("/etc/schema/webhook-url", &url.display().to_string())])
         .env("PATH", path)
         .stdin(Stdio::piped())
@@ -30,6 +30,7 @@ fn sent(example: &str, program: &str, message: &str) -> Option<(String, String)>
 }
 
 #[test]
+#[ignore = "needs jq: tests/run full"]
 fn the_examples_send_what_a_person_needs() {
     let page = include_str!("../docs/report.md");
     let block = |mark: &str| page.split(mark).nth(1).unwrap().split("```").next().unwrap().to_owned();

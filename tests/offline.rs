@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 fn command(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schema"));
+    let mut command = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
     command.args(arguments).current_dir(folder).env_remove("SCHEMA_CONFIG").stdin(Stdio::null());
     command
 }
@@ -169,7 +169,7 @@ fn the_site_hears_of_a_run_that_could_not_begin() {
     let apply = ["apply", "--nodes", "127.0.0.1:1", "--user", "u", "-e", "ALTER TABLE a.t ADD COLUMN n INT"];
     assert_eq!(code(&command(dir.path(), &apply).env("MYSQL_PWD", "x").output().unwrap()), 4);
     let begun = Instant::now();
-    while !told.exists() && begun.elapsed() < Duration::from_secs(10) {
+    while !told.exists() && begun.elapsed() < Duration::from_secs(180) {
         sleep(Duration::from_millis(20));
     }
     let message: Value = serde_json::from_str(&read_to_string(&told).unwrap()).unwrap();

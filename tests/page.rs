@@ -3,7 +3,6 @@
 //! The pictures are left in `target/tmp`, for whoever wants to look at them.
 
 use std::path::Path;
-use std::process::Command;
 
 use galera_schema::report::page::{Story, page};
 use galera_schema::report::track::{Chunk, Meter, Note, Reading, Stage, Tone};
@@ -70,8 +69,8 @@ fn browse(name: &str, html: &str, width: u32, height: u32, dark: bool) -> Seen {
     );
     std::fs::write(&frame, text).expect("the frame");
     let profile = tempfile::tempdir().expect("a folder");
-    let out = Command::new("timeout")
-        .args(["60", "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run"])
+    let out = crate::deadline::command("chromium")
+        .args(["--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run"])
         .args(["--disable-background-networking", "--disable-component-update", "--enable-logging=stderr"])
         .arg(format!("--user-data-dir={}", profile.path().display()))
         .arg(format!("--blink-settings=preferredColorScheme={}", if dark { 0 } else { 1 }))
@@ -79,7 +78,7 @@ fn browse(name: &str, html: &str, width: u32, height: u32, dark: bool) -> Seen {
         .arg(format!("--screenshot={}", picture.display()))
         .arg(format!("file://{}", frame.display()))
         .output()
-        .expect("timeout of coreutils");
+        .expect("chromium, which tests/run full installs");
     let said = String::from_utf8_lossy(&out.stderr);
     let console: Vec<&str> = said.lines().filter(|line| line.contains("CONSOLE")).collect();
     let [line] = console[..] else { panic!("{name}: one line on the console, not {console:#?}\n{said}") };
@@ -227,6 +226,7 @@ fn roll(fails: bool) -> Story {
 }
 
 #[test]
+#[ignore = "needs chromium: tests/run full"]
 fn a_browser_shows_the_page_on_a_desk_and_on_a_phone() {
     for (name, story) in [("done", roll(false)), ("failed", roll(true))] {
         let html = page(&story);

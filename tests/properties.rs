@@ -1,6 +1,6 @@
 //! Any bytes in: no panic, nothing lost, every span within its text.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use galera_schema::ddl::ast::{Body, Statement};
 use galera_schema::ddl::model::{Catalog, Settings};
@@ -207,7 +207,7 @@ fn hostile_text_takes_linear_time() {
         format!("CREATE TABLE t (a INT AS (1 {}))", "+ a".repeat(500_000)),
         format!("SET sql_mode=CONCAT({})", "(".repeat(1_000_000)),
     ] {
-        let started = Instant::now();
+        let started = processor_time();
         let mut catalog = Catalog::new(Settings::of(dialect.version));
         for statement in sql::split("CREATE TABLE t (a INT)", &dialect).statements() {
             catalog.apply(&ddl::parse(statement.text, dialect), statement.text, None);
@@ -217,7 +217,13 @@ fn hostile_text_takes_linear_time() {
             std::hint::black_box(parsed.clause_summaries(statement.text));
             catalog.apply(&parsed, statement.text, None);
         }
-        // A debug build on a busy machine takes a second or two; a reader that is not linear takes hours.
-        assert!(started.elapsed() < Duration::from_secs(60), "{:?} for {:.40}..", started.elapsed(), text);
+        // A debug build computes for a second or two; a reader that is not linear computes for hours.
+        let took = processor_time() - started;
+        assert!(took < Duration::from_secs(60), "{took:?} for {text:.40}..");
     }
+}
+
+/// How long this thread has computed. Other work on the machine does not count.
+fn processor_time() -> Duration {
+    nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID.now().unwrap().into()
 }

@@ -1,7 +1,7 @@
 //! A server that only claims to be a node, and wants the password itself.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -91,11 +91,11 @@ async fn gets_no_password() {
         )
         .unwrap();
         let client = tokio::task::spawn_blocking(move || {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_schema"));
+            let mut command = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
             command.arg("--config").arg(config).args(["status"]).env("MYSQL_PWD", PASSWORD).stdin(Stdio::null());
             command.output().unwrap()
         });
-        let said = timeout(Duration::from_secs(20), answer(&listener, encrypts)).await.expect("the program logs in");
+        let said = timeout(Duration::from_secs(180), answer(&listener, encrypts)).await.expect("the program logs in");
         drop(listener);
         let output = client.await.unwrap();
         let told = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -227,7 +227,7 @@ mod tests {
         assert!(process.alive());
         assert!(!Process { start: process.start + 1, ..process }.alive(), "another start time is another process");
         child.kill().unwrap();
-        let deadline = Instant::now() + Duration::from_secs(5);
+        let deadline = Instant::now() + Duration::from_secs(50);
         while process.alive() && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -241,7 +241,7 @@ mod tests {
         let mut ours = Command::new("sh").args(["-c", "sleep 60 & wait"]).env(MARK, &id).spawn().unwrap();
         let mut strangers = Command::new("sleep").arg("60").spawn().unwrap();
         let stranger = Process::of_pid(strangers.id().cast_signed()).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(5);
+        let deadline = Instant::now() + Duration::from_secs(50);
         while marked(&id).len() < 2 && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }

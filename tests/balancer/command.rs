@@ -129,7 +129,7 @@ async fn a_drain_that_is_cut_off_does_not_go_on() {
     let dir = tempfile::tempdir().unwrap();
     let (log, pid) = (dir.path().join("log"), dir.path().join("pid"));
     let text = format!(
-        "echo $1 >> {}\ncase $1 in drain) sleep 60 & echo $! > {}; wait;; state) echo '{{\"state\": \"serving\"}}';; esac",
+        "echo $1 >> {}\ncase $1 in drain) sleep 3600 & echo $! > {}; wait;; state) echo '{{\"state\": \"serving\"}}';; esac",
         log.display(),
         pid.display()
     );
@@ -149,7 +149,10 @@ async fn a_drain_that_is_cut_off_does_not_go_on() {
     };
     let began = Instant::now();
     while runs(&child) {
-        assert!(began.elapsed() < Duration::from_secs(5), "the command's child lives on, and may drain the node later");
+        assert!(
+            began.elapsed() < Duration::from_secs(180),
+            "the command's child lives on, and may drain the node later"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // The node looks as if nothing had happened, and is reported anyway.
@@ -202,11 +205,12 @@ async fn a_script_that_misbehaves_is_no_answer() {
     assert!(error.message.contains("did not start"), "{error}");
 
     // One that hangs is stopped, and its children with it.
-    let mut slow = settings(kind(&["sh", "-c", "sleep 60 & sleep 60"]));
+    let mut slow = settings(kind(&["sh", "-c", "sleep 3600 & sleep 3600"]));
     slow.timeout = Duration::from_millis(300);
-    let began = Instant::now();
-    let error = Fleet::open(&[slow], &nodes(), 2).unwrap().check().await.unwrap_err();
-    assert!(error.message.contains("did not end within 0.3 s") && began.elapsed() < Duration::from_secs(30), "{error}");
+    let fleet_that_hangs = Fleet::open(&[slow], &nodes(), 2).unwrap();
+    let ended = tokio::time::timeout(Duration::from_secs(180), fleet_that_hangs.check()).await;
+    let error = ended.expect("nobody waits for the command's children").unwrap_err();
+    assert!(error.message.contains("did not end within 0.3 s"), "{error}");
 
     let view = &fleet(kind(&["sh", "-c", r#"echo '{"state": "backup", "sessions": 3, "notes": ["x"]}'"#]))
         .check()

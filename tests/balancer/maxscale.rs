@@ -241,7 +241,7 @@ fn no_proxy_of_the_environment_sees_the_password() {
         maxscale.port
     );
     std::fs::write(folder.path().join("schema.toml"), config).unwrap();
-    let mut status = std::process::Command::new(env!("CARGO_BIN_EXE_schema"));
+    let mut status = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
     status.args(["status", "--format", "json"]).current_dir(&folder).env_clear().env("PATH", "/usr/bin:/bin");
     let said = status.env("HTTPS_PROXY", format!("http://{}", proxy.local_addr().unwrap())).output().unwrap();
     assert!(String::from_utf8_lossy(&said.stdout).contains("Master, Synced, Running"), "{said:?}");

@@ -72,8 +72,9 @@ async fn answer(admin: &mut Conn, sql: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs ProxySQL: tests/run search"]
 async fn the_stand_in_answers_as_a_real_one() {
-    let Some(program) = balancer("ProxySQL") else { return };
+    let program = balancer("ProxySQL").expect("proxysql in PATH, or SCHEMA_TEST_PROXYSQL");
     let parent = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("proxysql-{}", std::process::id()));
     std::fs::create_dir_all(&parent).unwrap();
     let real = ProxySql::start(&program, &parent, 1, "monitor_enabled=false").await.remove(0);

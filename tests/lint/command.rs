@@ -2,7 +2,7 @@
 
 use std::fs::{create_dir_all, read_to_string, write};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ fn schema(folder: &Path, arguments: &[&str]) -> Output {
 
 fn with_input(folder: &Path, arguments: &[&str], input: &str) -> Output {
     use std::io::Write;
-    let mut child = Command::new(env!("CARGO_BIN_EXE_schema"))
+    let mut child = crate::deadline::command(env!("CARGO_BIN_EXE_schema"))
         .args(arguments)
         .current_dir(folder)
         .env_remove("SCHEMA_CONFIG")
@@ -137,10 +137,11 @@ fn json_is_what_the_contract_says() {
 }
 
 #[test]
+#[ignore = "needs git: tests/run full"]
 fn only_what_git_says_changed_is_linted() {
     let dir = folder(&[("old.sql", DROP), ("changed.sql", FINE), ("db/moved.sql", DROP)]);
     let git = |arguments: &[&str]| {
-        let output = Command::new("git")
+        let output = crate::deadline::command("git")
             .args(["-c", "user.name=t", "-c", "user.email=t@example.com", "-c", "init.defaultBranch=main"])
             .args(arguments)
             .current_dir(dir.path())
@@ -245,7 +246,7 @@ fn fixes_are_written_to_the_file() {
 fn github_annotations_are_escaped_worst_first_and_summed_up() {
     let dir = folder(&[("a,b.sql", &format!("DROP TABLE `100%`;\n{BAD}")[..])]);
     let summary = dir.path().join("summary.md");
-    let output = Command::new(env!("CARGO_BIN_EXE_schema"))
+    let output = crate::deadline::command(env!("CARGO_BIN_EXE_schema"))
         .args(["lint", "--format", "github"])
         .current_dir(dir.path())
         .env("GITHUB_STEP_SUMMARY", &summary)

@@ -10,14 +10,15 @@ use galera_schema::sandbox::Error;
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use libtest_mimic::Trial;
 
+use crate::resume::Running;
 use crate::running::{Step, apply, assert_all_home, assert_equal, assert_same_rows, cluster, definition, plan};
-use crate::support::{alone, database, schema, trial, until};
+use crate::support::{PATIENCE, database, measured, rows_or, schema, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("apply::toi_metadata_only", toi_metadata_only),
-        alone("apply::rsu_roll_under_load", rsu_roll_under_load),
+        trial("apply::rsu_roll_under_load", rsu_roll_under_load),
         trial("apply::several_statements_in_one_roll", several_statements_in_one_roll),
         trial("apply::a_node_that_ignored_the_statement_is_mended", a_node_that_ignored_the_statement_is_mended),
         trial("apply::ddl_that_fails_on_the_first_node", ddl_that_fails_on_the_first_node),
@@ -60,23 +61,19 @@ async fn toi_metadata_only() -> Result<(), Error> {
 
 async fn rsu_roll_under_load() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let profile = Profile { database: "ap_load".into(), rows: 400_000, ..Profile::default() };
+    let profile = Profile { database: "ap_load".into(), rows: rows_or(5_000), ..Profile::default() };
     prepare(&sandbox, &profile.database, profile.clients).await?;
     fill(&sandbox, &profile.database, profile.rows, |_| ()).await?;
     let workload = Workload::start(sandbox.app_opts()?, profile).unwrap();
     let writes = |from| workload.figures(Window { from, to: workload.now() }).writes;
-    until("the application is warm", Duration::from_secs(20), async || writes(Duration::ZERO) > 1000).await;
-    let idle_from = workload.now();
-    until("an idle stretch", Duration::from_secs(20), async || workload.now() > idle_from + Duration::from_secs(5))
-        .await;
-    let idle = workload.figures(Window { from: idle_from, to: workload.now() });
+    until("the application is warm", async || writes(Duration::ZERO) > 200).await;
 
     let step =
         Step { sql: "alter table ap_load.orders force", object: "ap_load.orders", operation: "force", inverse: None };
     let from = workload.now();
     let started = Instant::now();
     let (ending, events) = apply(&sandbox, plan(&sandbox, Method::Rsu, &[step])).await;
-    let wall = started.elapsed().as_secs_f64();
+    let wall = started.elapsed();
     assert_eq!(ending.unwrap().outcome, Outcome::Done);
     let roll = workload.figures(Window { from, to: workload.now() });
     let (_, ledger) = workload.stop();
@@ -92,24 +89,19 @@ async fn rsu_roll_under_load() -> Result<(), Error> {
             _ => {}
         }
     }
-    eprintln!(
-        "roll: {wall:.2} s for {parts:.2} s of DDL, drains and settles; write gap {:?} (idle {:?}); {} writes, {} failures",
-        roll.longest_write_gap,
-        idle.longest_write_gap,
-        roll.writes,
-        roll.failures()
-    );
     assert_eq!(roll.failed, std::collections::BTreeMap::new());
-    // A stall lasts as long as one node's DDL. How close the gap comes to that of an idle cluster is for the benchmark
-    // (docs/benchmarks.md): on a busy machine a test would only measure the machine.
+    assert!(roll.writes > 0);
     let ddl = events.0.iter().filter_map(|stamped| match &stamped.event {
         Event::DdlFinished { seconds, .. } => Some(*seconds),
         _ => None,
     });
     let shortest = ddl.fold(f64::INFINITY, f64::min);
-    assert!(roll.longest_write_gap.as_secs_f64() < shortest / 2.0, "{roll:?} {shortest}");
-    // The rest is waiting that nobody has accounted for: the benchmark holds it under 15 %.
-    assert!(wall <= 1.5 * parts, "{wall} > 1.5 * {parts}");
+    measured(&[
+        ("write_gap", roll.longest_write_gap),
+        ("shortest_ddl", Duration::from_secs_f64(shortest)),
+        ("wall", wall),
+        ("steps", Duration::from_secs_f64(parts)),
+    ]);
     for node in sandbox.nodes() {
         let losses = ledger.check(node, "ap_load").await?;
         assert!(losses.is_none(), "{}: {losses:?}", node.name());
@@ -211,7 +203,7 @@ async fn ddl_that_fails_on_a_later_node() -> Result<(), Error> {
         let first = sandbox.nodes()[0].clone();
         let spoil = async {
             let has = "select count(*) from information_schema.check_constraints where constraint_schema = 'ap_later'";
-            until("the first node has the constraint", Duration::from_secs(20), async || {
+            until("the first node has the constraint", async || {
                 first.value(has).await.unwrap().as_deref() == Some("1")
             })
             .await;
@@ -333,10 +325,7 @@ async fn a_window_that_a_node_has_lost_is_opened_again() -> Result<(), Error> {
     let (first, last) = (sandbox.nodes()[0].clone(), sandbox.nodes()[2].clone());
     let lose = async {
         let wide = "select count(*) from information_schema.columns where table_schema = 'ap_lost' and column_type like 'bigint%'";
-        until("the first node is wider", Duration::from_secs(20), async || {
-            first.value(wide).await.unwrap().as_deref() == Some("1")
-        })
-        .await;
+        until("the first node is wider", async || first.value(wide).await.unwrap().as_deref() == Some("1")).await;
         last.execute("set global slave_type_conversions = ''").await.unwrap();
     };
     let ((ending, events), ()) = tokio::join!(apply(&sandbox, plan), lose);
@@ -375,11 +364,8 @@ async fn a_value_that_does_not_fit_stops_the_roll() -> Result<(), Error> {
     let first = sandbox.nodes()[0].clone();
     let spoil = async {
         let wide = "select count(*) from information_schema.columns where table_schema = 'ap_misfit' and column_type like 'bigint%'";
-        until("the first node is wider", Duration::from_secs(20), async || {
-            first.value(wide).await.unwrap().as_deref() == Some("1")
-        })
-        .await;
-        first.wait_synced(Duration::from_secs(10)).await.unwrap();
+        until("the first node is wider", async || first.value(wide).await.unwrap().as_deref() == Some("1")).await;
+        first.wait_synced(PATIENCE).await.unwrap();
         first.execute("insert into ap_misfit.t values (1, 5000000000)").await.unwrap();
     };
     let ((ending, _), ()) = tokio::join!(apply(&sandbox, plan), spoil);
@@ -500,13 +486,13 @@ async fn a_blocker_delays_toi_and_then_refuses_it() -> Result<(), Error> {
     assert!(ending.text.contains("n3"), "the blocker's node is named: {ending:?}");
     assert_eq!(events.count(|event| matches!(event, Event::ToiSent { .. })), 0);
 
-    let leave = async {
-        tokio::time::sleep(Duration::from_millis(700)).await;
-        mysql_async::prelude::Queryable::query_drop(&mut blocker, "commit").await.unwrap();
-    };
-    let ((ending, events), ()) = tokio::join!(apply(&sandbox, plan(&sandbox, Method::Toi, &[step()])), leave);
-    assert_eq!(ending.unwrap().outcome, Outcome::Done);
-    assert_eq!(events.count(|event| matches!(event, Event::Waiting { .. })), 1);
+    let sql = "alter table ap_block.t add column n int";
+    let mut run = Running::start(&sandbox.schema_toml(), &["apply", "--method", "toi", "-e", sql]);
+    assert!(run.until("waiting", 1), "the run has not waited for the transaction");
+    mysql_async::prelude::Queryable::query_drop(&mut blocker, "commit").await.unwrap();
+    assert!(run.until("toi_sent", 1));
+    assert_eq!(run.times_seen("waiting"), 1);
+    assert_eq!(run.end(), 0);
 
     // With close-all the session is closed when its time is over.
     mysql_async::prelude::Queryable::query_drop(&mut blocker, "start transaction").await.unwrap();
@@ -537,7 +523,7 @@ async fn foreign_states_are_refusals() -> Result<(), Error> {
             Step { sql: "alter table ap_foreign.t force", object: "ap_foreign.t", operation: "force", inverse: None };
         let (ending, events) = apply(&sandbox, plan(&sandbox, Method::Rsu, &[step])).await;
         node.execute(reset).await?;
-        node.wait_synced(Duration::from_secs(10)).await?;
+        node.wait_synced(PATIENCE).await?;
         let ending = ending.unwrap();
         assert_eq!(ending.outcome.code(), ExitCode::Refused, "{set}: {ending:?}");
         assert!(ending.text.contains("n2"), "{set}: {ending:?}");

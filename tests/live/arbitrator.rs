@@ -1,7 +1,6 @@
 //! Two nodes and an arbitrator: a real garbd, which counts for the quorum, holds no data, and takes no connections.
 
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
@@ -58,7 +57,7 @@ impl Drop for Arbitrator {
 
 async fn members(sandbox: &Sandbox, count: &str) {
     for node in sandbox.nodes() {
-        until("the arbitrator's coming or going is known", Duration::from_secs(20), async || {
+        until("the arbitrator's coming or going is known", async || {
             node.status("wsrep_cluster_size").await.unwrap().as_deref() == Some(count)
         })
         .await;
@@ -82,8 +81,8 @@ async fn two_nodes_roll_only_while_it_is_there() -> Result<(), Error> {
     schema_with(config.path(), &["apply", "--method", "rsu", "-e", REBUILD]).expect_code(0);
     assert_all_home(&sandbox).await;
     // It goes away between the first node and the second.
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", REBUILD]);
-    assert!(run.until("settling", 1));
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", REBUILD]);
+    assert!(run.until("caught_up", 1));
     arbitrator.leave(&sandbox).await;
     assert_eq!(run.end(), 6);
     assert_all_home(&sandbox).await;

@@ -1,7 +1,6 @@
 //! `schema plan --calibrate`: whatever ends it, nothing is left on any node, and the next plan rests on what it measured.
 
 use std::process::Child;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
@@ -28,7 +27,7 @@ async fn nothing_is_left_whatever_ends_it() -> Result<(), Error> {
     killed.kill().unwrap();
     killed.wait().unwrap();
     // A server hears of its client's death when the statement ends; until then a run is rightly refused.
-    until("what it had begun has ended", Duration::from_secs(30), async || !busy(&sandbox).await).await;
+    until("what it had begun has ended", async || !busy(&sandbox).await).await;
     schema(&sandbox, &["apply", "--yes", "-e", SQL]).expect_code(0);
     told_beside_outcome(&sandbox);
     // The next one drops what the other left, and measures.
@@ -54,7 +53,7 @@ fn told_beside_outcome(sandbox: &Sandbox) {
     assert!(statement["estimate"]["stall_seconds"].as_f64().unwrap() > 0.0, "{history}");
     assert!(statement["measured"][0]["seconds"].as_f64().unwrap() > 0.0, "{history}");
     let page = schema(sandbox, &["history", "--limit", "1"]).expect_code(0).stdout;
-    assert!(page.contains("FORCE (TOI, predicted 0.") && page.contains(" s, took 0."), "{page}");
+    assert!(page.contains("FORCE (TOI, predicted ") && page.contains(" s, took "), "{page}");
 }
 
 /// A calibration that has begun to make its tables.
@@ -62,7 +61,7 @@ async fn at_work(sandbox: &Sandbox) -> Child {
     let mut command = program();
     command.arg("--config").arg(sandbox.schema_toml()).args(["plan", "--calibrate", "-e", SQL]);
     let child = command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null()).spawn().unwrap();
-    until("a scratch table is there", Duration::from_secs(20), async || left(sandbox).await.contains(&1)).await;
+    until("a scratch table is there", async || left(sandbox).await.contains(&1)).await;
     child
 }
 

@@ -415,7 +415,7 @@ impl<'a> Round<'a> {
             Fault::Signal(signal) => {
                 let _ = kill(tool, signal);
                 // Its end is what the next fault would miss.
-                until("the tool has ended", HANGS, async || ended.is_finished()).await;
+                until("the tool has ended", async || ended.is_finished()).await;
             }
             Fault::FrozenTool(seconds) => {
                 let _ = kill(tool, Signal::SIGSTOP);

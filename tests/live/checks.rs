@@ -2,7 +2,6 @@
 //! name with what to do about it, and gone again afterwards.
 
 use std::path::Path;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
@@ -12,7 +11,7 @@ use serde_json::Value;
 use crate::plan::codes;
 use crate::resume::Running;
 use crate::running::{assert_all_home, cluster};
-use crate::support::{Ran, alone, database, disks_show, schema, schema_with, shared, trial, until};
+use crate::support::{PATIENCE, Ran, database, disks_show, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -23,7 +22,7 @@ pub fn tests() -> Vec<Trial> {
         trial("checks::of_a_cluster_that_is_paused", of_a_cluster_that_is_paused),
         trial("checks::of_locks_that_do_not_show", of_locks_that_do_not_show),
         trial("checks::of_a_node_that_cannot_be_spared_any_more", of_a_node_that_cannot_be_spared_any_more),
-        alone(
+        trial(
             "checks::of_another_version_a_full_disk_and_a_node_cut_off",
             of_another_version_a_full_disk_and_a_node_cut_off,
         ),
@@ -99,7 +98,7 @@ async fn of_settings_and_configuration() -> Result<(), Error> {
         heavy.execute(&format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'")).await.unwrap();
         for node in sandbox.nodes() {
             let all = (2 + weight).to_string();
-            until("the weight is known", Duration::from_secs(10), async || {
+            until("the weight is known", async || {
                 node.status("wsrep_cluster_weight").await.unwrap().as_deref() == Some(&all)
             })
             .await;
@@ -113,7 +112,7 @@ async fn of_settings_and_configuration() -> Result<(), Error> {
     desynced.execute("SET GLOBAL wsrep_desync = ON").await?;
     let ran = told(&config, CHEAP, &[]);
     desynced.execute("SET GLOBAL wsrep_desync = OFF").await?;
-    desynced.wait_synced(Duration::from_secs(10)).await?;
+    desynced.wait_synced(PATIENCE).await?;
     named(&ran, "synced", 3);
     told(&config, REBUILD, &["--method", "rsu"]).expect_code(0);
     Ok(())
@@ -171,7 +170,7 @@ async fn of_what_the_account_may_do() -> Result<(), Error> {
         node.execute(sql).await?;
     }
     for node in sandbox.nodes() {
-        until("the account is there", Duration::from_secs(10), async || {
+        until("the account is there", async || {
             let sql = "SELECT COUNT(*) FROM information_schema.table_privileges WHERE grantee = '''looker''@''%'''";
             node.value(sql).await.unwrap().as_deref() == Some("1")
         })
@@ -210,10 +209,7 @@ async fn of_a_cluster_that_is_paused() -> Result<(), Error> {
     prepared(&sandbox).await;
     let [writer, slow] = [&sandbox.nodes()[0], &sandbox.nodes()[2]];
     writer.execute("CREATE TABLE checks.busy (id INT PRIMARY KEY AUTO_INCREMENT, a INT)").await?;
-    until("the table is everywhere", Duration::from_secs(10), async || {
-        slow.value("SELECT COUNT(*) FROM checks.busy").await.is_ok()
-    })
-    .await;
+    until("the table is everywhere", async || slow.value("SELECT COUNT(*) FROM checks.busy").await.is_ok()).await;
     let mut holder = slow.connect().await?;
     holder.query_drop("LOCK TABLES checks.busy WRITE").await.unwrap();
     // Writes wait after it until its queue is full and the cluster stands still.
@@ -223,7 +219,7 @@ async fn of_a_cluster_that_is_paused() -> Result<(), Error> {
             client.query_drop("INSERT INTO checks.busy (a) VALUES (1)").await.unwrap();
         }
     });
-    until("the cluster is paused", Duration::from_secs(20), async || paused(writer).await).await;
+    until("the cluster is paused", async || paused(writer).await).await;
     let ran = told(&sandbox.schema_toml(), CHEAP, &[]);
     holder.query_drop("UNLOCK TABLES").await.unwrap();
     writes.await.unwrap();
@@ -242,7 +238,7 @@ async fn of_locks_that_do_not_show() -> Result<(), Error> {
     let thread = client.id();
     holder.query_drop("LOCK TABLES checks.t READ").await.unwrap();
     let busy = tokio::spawn(async move { client.query_drop("SELECT SLEEP(60)").await });
-    until("the client is at work", Duration::from_secs(5), async || {
+    until("the client is at work", async || {
         let sql = format!("SELECT info FROM information_schema.processlist WHERE id = {thread}");
         node.value(&sql).await.unwrap().is_some_and(|info| info.starts_with("SELECT SLEEP"))
     })
@@ -279,12 +275,12 @@ async fn of_locks_that_do_not_show() -> Result<(), Error> {
 async fn of_a_node_that_cannot_be_spared_any_more() -> Result<(), Error> {
     let sandbox = cluster().await;
     prepared(&sandbox).await;
-    // Long enough for this test to do its harm meanwhile, also on a busy machine.
-    let config = with_policy(&sandbox, "settle", "3s".into());
+    let config = with_policy(&sandbox, "settle", "0s".into());
     let arguments = ["apply", "--method", "rsu", "-e", REBUILD];
     // A backup that is over soon is waited for.
-    let mut run = Running::start(config.path(), &arguments);
-    assert!(run.until("admitted", 1));
+    let mut run = Running::in_step(config.path(), &arguments);
+    // The run stands still when it reports the node's return, before it looks at the next one.
+    assert!(run.until("verified", 1));
     let mut holders = Vec::new();
     for node in sandbox.nodes() {
         let mut holder = node.connect().await?;
@@ -292,14 +288,16 @@ async fn of_a_node_that_cannot_be_spared_any_more() -> Result<(), Error> {
         holders.push(holder);
     }
     assert!(run.until("waiting", 1));
+    run.let_go();
     for mut holder in holders {
         holder.query_drop("UNLOCK TABLES").await.unwrap();
         holder.disconnect().await.unwrap();
     }
     assert_eq!(run.end(), 0);
     // A setting does not come right by itself.
-    let mut run = Running::start(config.path(), &arguments);
-    assert!(run.until("admitted", 1));
+    let mut run = Running::in_step(config.path(), &arguments);
+    // The run stands still when it reports the node's return, before it looks at the next one.
+    assert!(run.until("verified", 1));
     everywhere(&sandbox, "SET GLOBAL binlog_row_image = 'MINIMAL'").await;
     assert_eq!(run.end(), 6);
     assert_all_home(&sandbox).await;
@@ -329,13 +327,13 @@ async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error
     node.stop().await?;
     std::fs::write(node.my_cnf(), format!("{options}\nversion = 10.11.7-MariaDB-log\n")).unwrap();
     node.start().await?;
-    node.wait_synced(Duration::from_secs(30)).await?;
+    node.wait_synced(PATIENCE).await?;
     let mixed = told(&sandbox.schema_toml(), CHEAP, &[]);
     node.execute("INSTALL PLUGIN IF NOT EXISTS disks SONAME 'disks'").await?;
     let vast = told(&sandbox.schema_toml(), "ALTER TABLE checks.vast FORCE", &[]);
     node.execute("UNINSTALL PLUGIN IF EXISTS disks").await?;
     node.execute("SET GLOBAL wsrep_provider_options = 'gmcast.isolate=1'").await?;
-    until("the node is cut off", Duration::from_secs(30), async || {
+    until("the node is cut off", async || {
         node.status("wsrep_cluster_status").await.unwrap().as_deref() == Some("non-Primary")
     })
     .await;
@@ -343,7 +341,7 @@ async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error
     std::fs::write(node.my_cnf(), options).unwrap();
     node.stop().await?;
     node.start().await?;
-    node.wait_synced(Duration::from_secs(30)).await?;
+    node.wait_synced(PATIENCE).await?;
     named(&mixed, "versions", 3);
     if disks_show(sandbox.dir()) {
         named(&vast, "disk", 3);

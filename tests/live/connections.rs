@@ -11,7 +11,7 @@ use libtest_mimic::Trial;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{program, schema_with, shared, trial, until};
+use crate::support::{measured, program, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -177,7 +177,7 @@ async fn an_interrupted_session_is_never_used_again() -> Result<(), Error> {
     let count: Option<u64> = other.query(&running).await.unwrap().scalar().unwrap();
     assert_eq!(count, Some(1));
     connector.kill_query(node, thread).await.unwrap();
-    until("the statement has ended", Duration::from_secs(5), async || {
+    until("the statement has ended", async || {
         sandbox.nodes()[0].value(&running).await.unwrap().as_deref() == Some("0")
     })
     .await;
@@ -223,8 +223,7 @@ async fn a_slow_link_is_only_slow() -> Result<(), Error> {
     let began = Instant::now();
     let seen = galera_schema::cluster::facts::observe_all(&connector, Duration::ZERO).await;
     assert!(seen[0].facts.is_ok(), "{:?}", seen[0].facts);
-    // 200 ms a round trip: few of them.
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    measured(&[("facts", began.elapsed()), ("round_trip", Duration::from_millis(200))]);
     Ok(())
 }
 

@@ -273,7 +273,7 @@ async fn killed_interrupted_and_cleared_away() -> Result<(), Error> {
         assert_eq!(node.value(count).await?, rows, "{}", node.name());
     }
     // A tool whose master was killed ends by itself: nobody reads what it says.
-    until("no tool is left", Duration::from_secs(10), async || processes("D=cp_kill,t=orders").is_empty()).await;
+    until("no tool is left", async || processes("D=cp_kill,t=orders").is_empty()).await;
     assert_all_home(&sandbox).await;
     Ok(())
 }

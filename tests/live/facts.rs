@@ -13,7 +13,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use crate::checks::with_policies;
-use crate::support::{database, disks_show, schema, schema_with, shared, trial, until};
+use crate::support::{PATIENCE, database, disks_show, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -137,7 +137,7 @@ async fn locks_and_transactions_are_seen() -> Result<(), Error> {
     holder.query_drop("update f.t set id = 2").await.unwrap();
     let thread = u64::from(holder.id());
     // InnoDB renews its list of transactions ten times a second.
-    until("the transaction is seen", Duration::from_secs(5), async || {
+    until("the transaction is seen", async || {
         let facts = look(&connector).await;
         assert!(facts[1].blockers.as_ref().unwrap().is_empty());
         let activity = facts[1].activity.as_ref().unwrap();
@@ -152,7 +152,7 @@ async fn locks_and_transactions_are_seen() -> Result<(), Error> {
     assert!(contradictions(&status(&sandbox, 0)).contains("Node n2 is desynced"));
     holder.query_drop("unlock tables").await.unwrap();
     holder.disconnect().await.unwrap();
-    node.wait_synced(Duration::from_secs(10)).await?;
+    node.wait_synced(PATIENCE).await?;
     Ok(())
 }
 
@@ -187,7 +187,7 @@ async fn the_plugins_name_holders_and_free_disk() -> Result<(), Error> {
             "{lock}: {blockers:?}"
         );
         holder.disconnect().await.unwrap();
-        node.wait_synced(Duration::from_secs(10)).await?;
+        node.wait_synced(PATIENCE).await?;
     }
     Ok(())
 }
@@ -216,11 +216,8 @@ async fn changed_globals_and_desync_show() -> Result<(), Error> {
         assert!(said.contains(words), "{change}: {said}");
         assert_eq!(facts[2].desync, change.contains("desync"));
     }
-    node.wait_synced(Duration::from_secs(10)).await?;
-    until("HAProxy sends sessions to n3 again", Duration::from_secs(20), async || {
-        contradictions(&status(&sandbox, 0)).is_empty()
-    })
-    .await;
+    node.wait_synced(PATIENCE).await?;
+    until("HAProxy sends sessions to n3 again", async || contradictions(&status(&sandbox, 0)).is_empty()).await;
     Ok(())
 }
 
@@ -264,7 +261,7 @@ async fn least_privilege() -> Result<(), Error> {
     let connector = Connector::open(&settings).await.unwrap();
     // The account and its grants are on every node before it is used.
     for node in connector.nodes() {
-        until("the grants have arrived", Duration::from_secs(5), async || {
+        until("the grants have arrived", async || {
             let Ok(mut session) = connector.session(node).await else { return false };
             session.query("select 1 from f.t").await.is_ok()
         })

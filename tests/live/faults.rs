@@ -23,7 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::resume::{Running, quick_config};
 use crate::running::{Events, Step, assert_all_home, assert_equal, cluster, plan, settings};
 use crate::servers;
-use crate::support::{database, program, schema_with, trial, until};
+use crate::support::{PATIENCE, database, program, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -62,7 +62,7 @@ impl<'a> Scene<'a> {
         fill(sandbox, &profile.database, profile.rows, |_| ()).await?;
         let config = quick_config(sandbox);
         let workload = Workload::start(sandbox.app_opts()?, profile).unwrap();
-        until("the application writes", Duration::from_secs(20), async || {
+        until("the application writes", async || {
             workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes > 50
         })
         .await;
@@ -99,8 +99,12 @@ impl<'a> Scene<'a> {
 
     async fn settle(self, name: &str, ended: i32) -> Result<(), Error> {
         for node in self.sandbox.nodes() {
-            node.wait_synced(Duration::from_secs(60)).await?;
+            node.wait_synced(PATIENCE).await?;
         }
+        assert!(
+            matches!(ended, 0 | 5 | 6),
+            "{name}: a run is done, undone or can be resumed, but it ended with {ended}"
+        );
         let resumed = if matches!(ended, 0 | 5) { None } else { Some(resume(self.config.path()).await) };
         let failed = self.workload.figures(Window { from: Duration::ZERO, to: self.workload.now() }).failed;
         let (_, ledger) = self.workload.stop();
@@ -248,7 +252,7 @@ async fn stopped_while_another_node_is_down() -> Result<(), Error> {
     let ended = tokio::task::spawn_blocking(move || run.end()).await.unwrap();
     assert_eq!(under.value("select @@global.wsrep_desync").await?.as_deref(), Some("0"), "ended with {ended}");
     let nodes = [under];
-    sandbox.haproxy().unwrap().wait_up(&nodes, Duration::from_secs(10)).await?;
+    sandbox.haproxy().unwrap().wait_up(&nodes, PATIENCE).await?;
     start_again(other).await?;
     scene.settle("stopped while another node is down", ended).await
 }

@@ -14,13 +14,12 @@ use serde_json::Value;
 use crate::support::{Ran, program, schema_with, trial};
 
 pub fn tests() -> Vec<Trial> {
-    let mut tests = vec![
+    let tests = [
         trial("hosts::up_and_back", up_and_back),
         trial("hosts::faults_stop_it_while_all_serve", faults_stop_it_while_all_serve),
         trial("hosts::the_next_series_killed_at_each_step", the_next_series_killed_at_each_step),
     ];
-    tests.retain(|_| std::env::var_os("SCHEMA_TEST_HOSTS").is_some());
-    tests
+    tests.map(|test| test.with_ignored_flag(std::env::var_os("SCHEMA_TEST_HOSTS").is_none())).into()
 }
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts");

@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Trial> {
 async fn everywhere(sandbox: &Sandbox, sql: &str, expected: &str) {
     for node in sandbox.nodes() {
         let holds = async || node.value(sql).await.unwrap_or_default().as_deref() == Some(expected);
-        until(&format!("{}: {sql} gives {expected}", node.name()), Duration::from_secs(10), holds).await;
+        until(&format!("{}: {sql} gives {expected}", node.name()), holds).await;
     }
 }
 

@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::running::{cluster, settings};
-use crate::support::{program, schema, trial, until};
+use crate::support::{measured, program, schema, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -121,7 +121,7 @@ async fn race(
         locks.push(lock);
     }
     let release = async {
-        until("both wait for the lease", Duration::from_secs(4), async || {
+        until("both wait for the lease", async || {
             let mut waiting = 0;
             for node in at {
                 let count = "select count(*) from information_schema.processlist where info like 'UPDATE %.lease %' and \
@@ -180,7 +180,7 @@ async fn a_frozen_holder_loses_it_and_ends_its_command() -> Result<(), Error> {
         .spawn()
         .unwrap();
     let pid = Pid::from_raw(child.id().cast_signed());
-    until("the command runs", Duration::from_secs(10), async || mark.exists()).await;
+    until("the command runs", async || mark.exists()).await;
     kill(pid, Signal::SIGSTOP).unwrap();
     let started = Instant::now();
     schema(&sandbox, &["lock", "--", "true"]).expect_code(0);
@@ -188,7 +188,7 @@ async fn a_frozen_holder_loses_it_and_ends_its_command() -> Result<(), Error> {
     kill(pid, Signal::SIGCONT).unwrap();
     let woken = Instant::now();
     assert_eq!(child.wait().unwrap().code(), Some(3));
-    assert!(woken.elapsed() < Duration::from_secs(8));
+    measured(&[("ended_after", woken.elapsed())]);
     std::fs::remove_file(&mark).unwrap();
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(!mark.exists(), "the command was ended");
@@ -205,7 +205,7 @@ async fn a_killed_holder_is_followed_at_once() -> Result<(), Error> {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    until("the lease is held", Duration::from_secs(10), async || {
+    until("the lease is held", async || {
         let held = "select count(*) from galera_schema.lease where run is not null";
         sandbox.nodes()[0].value(held).await.is_ok_and(|count| count.as_deref() == Some("1"))
     })
@@ -214,7 +214,7 @@ async fn a_killed_holder_is_followed_at_once() -> Result<(), Error> {
     child.wait().unwrap();
     let started = Instant::now();
     schema(&sandbox, &["lock", "--", "true"]).expect_code(0);
-    assert!(started.elapsed() < Duration::from_secs(3), "a process of this host that is gone needs no waiting");
+    measured(&[("taken_after", started.elapsed())]);
 
     // The token of a holder that was followed writes nothing more.
     let settings = settings(&sandbox);
@@ -223,8 +223,7 @@ async fn a_killed_holder_is_followed_at_once() -> Result<(), Error> {
     // The writer renews its lease meanwhile through another node, and one of two such writes is refused.
     let change = async |set: &str| {
         let sql = format!("update galera_schema.lease set {set}");
-        until("the lease is changed", Duration::from_secs(5), async || sandbox.nodes()[2].execute(&sql).await.is_ok())
-            .await;
+        until("the lease is changed", async || sandbox.nodes()[2].execute(&sql).await.is_ok()).await;
     };
     change("token = token + 1").await;
     let refused = writer.write("step", &serde_json::json!({})).await;

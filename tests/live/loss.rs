@@ -169,7 +169,7 @@ async fn what_remains_is_shown_before_it_runs() -> Result<(), Error> {
     tables(&sandbox).await?;
     let config = quick_config(&sandbox);
     let sql = "alter table loss.t add index i (n)";
-    let mut run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     assert!(run.until("admitted", 1));
     run.signal(Signal::SIGKILL);
     run.end();

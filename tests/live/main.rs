@@ -1,9 +1,10 @@
 //! Live tests: everything here runs against real servers, started by the project itself.
 //!
 //! Each area has a module with `pub fn tests() -> Vec<Trial>`; add yours to [`areas`]. Most tests take a cluster that
-//! others have used before them ([`support::shared`]); one that needs another kind brings up its own. Because they mostly
-//! wait, they run side by side (`--test-threads`), each with a cluster to itself; those that measure how long an
-//! application waits ([`support::alone`]) run at the end, one after the other. A test that cannot run fails.
+//! others have used before them ([`support::shared`]); one that needs another kind brings up its own.
+//!
+//! With a filter, such as `cargo test --test live -- resume::`, every test that matches runs. Without one, the tests of one
+//! tier do ([`support::tiers`]): that of `SCHEMA_TEST_TIER`, or the quick one.
 
 // A test says what it expects by panicking; and a test program has no outside to hide from.
 #![allow(unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::print_stderr)]
@@ -23,6 +24,8 @@ mod compat;
 mod connections;
 mod conversion;
 mod copy;
+#[path = "../deadline.rs"]
+mod deadline;
 mod demo;
 mod facts;
 mod faults;
@@ -30,6 +33,7 @@ mod folders;
 mod guards;
 mod guide;
 mod hardened;
+mod harness;
 mod hosts;
 mod init;
 mod kept;
@@ -40,11 +44,14 @@ mod loss;
 mod mcp;
 mod migrate;
 mod new_column;
+mod oracle;
 mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
 mod referee;
+#[path = "../refusal_fixtures.rs"]
+mod refusal_fixtures;
 mod releases;
 mod report;
 mod resume;
@@ -66,11 +73,14 @@ mod workload;
 
 use libtest_mimic::{Arguments, Trial};
 
+use self::support::tiers::{self, Tier};
+
 #[rustfmt::skip]
 fn areas() -> Vec<Trial> {
     // One a line: areas are added side by side. Those with long tests come first, so that nobody waits for them at the end.
     let areas = [
         upgrade::tests(),
+        oracle::tests(),
         uses::tests(),
         compat::tests(),
         sites::tests(),
@@ -96,6 +106,7 @@ fn areas() -> Vec<Trial> {
         guide::tests(),
         guards::tests(),
         hardened::tests(),
+        harness::tests(),
         hosts::tests(),
         init::tests(),
         kept::tests(),
@@ -117,20 +128,25 @@ fn areas() -> Vec<Trial> {
         ways_back::tests(),
         workload::tests(),
     ];
-    let mut all: Vec<Trial> = areas.into_iter().flatten().collect();
-    all.sort_by_key(|test| test.kind() == support::ALONE);
-    all
+    areas.into_iter().flatten().collect()
 }
 
-/// Each has three servers or more, that work little.
+/// How many tests run side by side. Each has three servers or more, and waits for them much of the time.
 const SIDE_BY_SIDE: usize = 4;
 
 fn main() {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(SIDE_BY_SIDE);
+    let mut tests = areas();
+    tiers::assert_lists_are_current(&tests);
+    let tier = Tier::chosen().or(arguments.filter.is_none().then_some(Tier::Quick));
+    tests.retain(|test| tier.is_none_or(|tier| Tier::of(test.name()) == tier));
+    // Real applications and real hosts are installed by processes that take long.
+    let is_short = matches!(tier, Some(Tier::Quick | Tier::Full));
+    deadline::watch_children(if is_short { deadline::USUAL } else { 6 * deadline::USUAL });
     galera_schema::sandbox::down_all_on_signal().unwrap();
-    let conclusion = libtest_mimic::run(&arguments, areas());
-    eprint!("the slowest tests:\n{}", support::slowest(10));
+    std::fs::write(support::times_file(), "").unwrap();
+    let conclusion = libtest_mimic::run(&arguments, tests);
     galera_schema::sandbox::down_all_scoped();
     conclusion.exit();
 }

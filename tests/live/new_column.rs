@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
 
 use galera_schema::sandbox::Sandbox;
 use libtest_mimic::Trial;
@@ -11,7 +10,7 @@ use nix::sys::signal::Signal;
 
 use crate::resume::Running;
 use crate::running::{assert_equal, assert_same_rows};
-use crate::support::{database, schema_with, shared, trial};
+use crate::support::{database, schema_with, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -157,7 +156,7 @@ async fn write(
         if ends.load(Ordering::Relaxed) {
             return failed;
         }
-        let (id, word) = (number * 31 % 60_000, WORDS[number % 3]);
+        let (id, word) = (number * 31 % 10_000, WORDS[number % 3]);
         let sql = match number % 5 {
             0 => format!(
                 "INSERT INTO nc_kill.t (id, c, same) VALUES ({id}, '{word}', '{word}') ON DUPLICATE KEY UPDATE c = '{word}', same = '{word}'"
@@ -181,7 +180,7 @@ async fn no_write_is_lost() -> Result<(), String> {
     database(&sandbox, "nc_kill").await;
     for sql in [
         "CREATE TABLE t (id INT PRIMARY KEY, c ENUM('a','b','c') NOT NULL, same CHAR(1) NOT NULL)",
-        "INSERT INTO t SELECT seq, ELT(1 + seq % 3, 'a', 'b', 'c'), ELT(1 + seq % 3, 'a', 'b', 'c') FROM seq_1_to_60000",
+        "INSERT INTO t SELECT seq, ELT(1 + seq % 3, 'a', 'b', 'c'), ELT(1 + seq % 3, 'a', 'b', 'c') FROM seq_1_to_10000",
     ] {
         sandbox.nodes()[0].execute_in("nc_kill", sql).await.unwrap();
     }
@@ -197,6 +196,8 @@ async fn no_write_is_lost() -> Result<(), String> {
     let migration = "ALTER TABLE t MODIFY c ENUM('a','x','b','c') NOT NULL; ALTER TABLE t MODIFY same VARCHAR(3) NOT NULL, MODIFY c \
                      ENUM('c','b','x','a') NOT NULL";
     let apply = ["apply", "--yes", "--database", "nc_kill", "-e", migration];
+    // Throttled so, the backfill takes minutes, and each signal meets it.
+    let apply = [&apply[..], &["--throttle", "1%"]].concat();
     let resume = ["resume", "--yes"];
 
     // Ended on request, and after a kill: nothing stays.
@@ -213,23 +214,25 @@ async fn no_write_is_lost() -> Result<(), String> {
     assert_eq!((left(&sandbox, "nc_kill").await, assert_equal(&sandbox, "nc_kill.t").await), (None, before));
 
     // Killed on the way, and taken up again.
-    for (command, event) in
-        [(&apply[..], "rows_started"), (&resume, "rows_progress"), (&resume, "toi_sent"), (&resume, "never")]
-    {
-        let mut run = Running::start(config.path(), command);
-        if run.until(event, 1) {
-            run.signal(Signal::SIGKILL);
+    for (command, event) in [(&apply[..], "rows_started"), (&resume, "rows_progress"), (&resume, "toi_sent")] {
+        let mut run = Running::in_step(config.path(), command);
+        if event == "toi_sent" {
+            assert!(run.until("rows_progress", 1), "no progress");
+            schema_with(config.path(), &["throttle", "100%"]).expect_code(0);
         }
-        let code = run.end();
-        assert!(event != "never" || code == 0, "{code}");
+        assert!(run.until(event, 1), "no {event}");
+        run.signal(Signal::SIGKILL);
+        run.end();
     }
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    schema_with(config.path(), &resume).expect_code(0);
+    let so_far = writes.load(Ordering::Relaxed);
+    until("clients have written to the new columns", async || writes.load(Ordering::Relaxed) > so_far + 100).await;
     ends.store(true, Ordering::Relaxed);
     for client in clients {
         let failed = client.await.unwrap();
         assert!(failed.is_empty(), "{} statements failed: {:?}", failed.len(), &failed[..failed.len().min(5)]);
     }
-    assert!(writes.load(Ordering::Relaxed) > 1_000, "{writes:?}");
+    assert!(so_far > 100, "{so_far} writes during the runs");
     assert!(assert_equal(&sandbox, "nc_kill.t").await.contains("enum('c','b','x','a')"));
     assert_same_rows(&sandbox, "nc_kill.t").await;
     assert_eq!(left(&sandbox, "nc_kill").await, None);

@@ -1,7 +1,6 @@
 //! `schema plan` on a live cluster: each refusal is provoked, and nothing is changed by any of them.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use galera_schema::sandbox::workload::{fill, prepare};
 use galera_schema::sandbox::{Error, Node, Sandbox};
@@ -302,7 +301,7 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     node.execute("INSERT INTO plan_methods.big (a, b) SELECT seq, REPEAT('x', 180) FROM mysql.seq_1_to_120000").await?;
     node.execute("ANALYZE TABLE plan_methods.big").await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", Duration::from_secs(20), async || {
+        until("the rows are on every node", async || {
             other.value("SELECT COUNT(*) FROM plan_methods.big").await.unwrap().as_deref() == Some("120000")
         })
         .await;
@@ -352,7 +351,7 @@ async fn a_table_that_was_just_loaded() -> Result<(), Error> {
     let fill = "SELECT seq, seq, REPEAT('x', 100) FROM mysql.seq_1_to_300000";
     node.execute(&format!("INSERT INTO plan_loaded.t {fill}")).await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", Duration::from_secs(20), async || {
+        until("the rows are on every node", async || {
             other.value("SELECT COUNT(*) FROM plan_loaded.t").await.unwrap().as_deref() == Some("300000")
         })
         .await;
@@ -470,10 +469,7 @@ async fn what_a_dropped_fulltext_key_left_is_seen() -> Result<(), Error> {
                 WHERE t.name = 'plan_fulltext/t' AND c.name = 'FTS_DOC_ID' AND NOT EXISTS \
                 (SELECT 1 FROM information_schema.statistics WHERE table_schema = 'plan_fulltext' AND index_name = 'f')";
     for node in sandbox.nodes() {
-        until("the key came and went", Duration::from_secs(20), async || {
-            node.value(left).await.unwrap().as_deref() == Some("1")
-        })
-        .await;
+        until("the key came and went", async || node.value(left).await.unwrap().as_deref() == Some("1")).await;
     }
     assert_eq!(algorithms(), ["INPLACE", "INPLACE", "NOCOPY"]);
     let before = innodb_id(node, table).await;
@@ -638,7 +634,7 @@ async fn a_node_with_other_settings() -> Result<(), Error> {
         checked(&sandbox, check, 3, &set(wrong), &set(right)).await;
     }
     checked(&sandbox, "desync", 3, "SET GLOBAL wsrep_desync = ON", "SET GLOBAL wsrep_desync = OFF").await;
-    until("the node is Synced again", Duration::from_secs(10), async || {
+    until("the node is Synced again", async || {
         sandbox.nodes()[1].status("wsrep_local_state").await.unwrap().as_deref() == Some("4")
     })
     .await;
@@ -777,7 +773,7 @@ async fn settings_that_stay_on_one_node() -> Result<(), Error> {
         );
         other.value(&count).await.unwrap()
     };
-    until("the tables are there", Duration::from_secs(20), async || tables("t").await.as_deref() == Some("1")).await;
+    until("the tables are there", async || tables("t").await.as_deref() == Some("1")).await;
     assert_eq!(tables("lost").await.as_deref(), Some("0"), "the setting reached the other node");
     session.query_drop("DROP TABLE plan_local.lost").await.unwrap();
     // So it is sent with the statement,
@@ -840,7 +836,7 @@ async fn a_saved_plan_looks_again() -> Result<(), Error> {
     // Rows that stand in the way since.
     node.execute("INSERT INTO plan_again.t (a) VALUES (2)").await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", Duration::from_secs(20), async || {
+        until("the rows are on every node", async || {
             other.value("SELECT COUNT(*) FROM plan_again.t").await.unwrap().as_deref() == Some("3")
         })
         .await;
@@ -911,8 +907,11 @@ async fn a_change_on_its_way_is_no_difference() -> Result<(), Error> {
     holder.query_drop("SET wsrep_sync_wait = 1").await.unwrap();
     holder.query_drop("LOCK TABLES plan_way.t READ").await.unwrap();
     node.execute("ALTER TABLE plan_way.t ADD a INT").await?;
+    let behind = sandbox.nodes()[1].clone();
     let release = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_secs(4)).await;
+        let waits = "SELECT 1 FROM information_schema.processlist WHERE user = SUBSTRING_INDEX(USER(), '@', 1) AND \
+                     command = 'Query' AND time_ms > 2000";
+        until("the plan has waited for the node for 2 s", async || behind.value(waits).await.unwrap().is_some()).await;
         holder.query_drop("UNLOCK TABLES").await
     });
     let (_, plan) = planned(&sandbox, "ALTER TABLE plan_way.t ADD b INT", &[]);

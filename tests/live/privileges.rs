@@ -12,7 +12,6 @@ use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 
-use crate::servers;
 use crate::support::{shared, trial};
 
 /// The tests of this area.
@@ -115,9 +114,7 @@ async fn the_server_asks_for_these_and_no_more() -> Result<(), Error> {
     ] {
         node.execute(sql).await?;
     }
-    if !wrong.is_empty() {
-        servers::refuted(version, &wrong.join("\n"));
-    }
+    assert!(wrong.is_empty(), "MariaDB {version}:\n{}", wrong.join("\n"));
     Ok(())
 }
 

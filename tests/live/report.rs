@@ -1,7 +1,5 @@
 //! What a run leaves for whoever looks at it: the page, the metrics, the messages.
 
-use std::time::Duration;
-
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 use serde_json::Value;
@@ -38,7 +36,7 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
     }
     assert!(std::fs::read_to_string(&metrics).unwrap().contains("\ngalera_schema_run_exit_code 0\n"));
     let messages = || std::fs::read_to_string(&told).unwrap_or_default();
-    until("the messages of the run", Duration::from_secs(10), async || messages().lines().count() == 2).await;
+    until("the messages of the run", async || messages().lines().count() == 2).await;
     let messages = messages();
     assert!(messages.contains("\"event\":\"started\"") && messages.contains("\"event\":\"finished\""), "{messages}");
 
@@ -49,7 +47,7 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
     schema_with(&config, &["migrate", "--metrics", &metrics_file, "--", "sh", "-c", &tool]).expect_code(3);
     assert!(std::fs::read_to_string(&metrics).unwrap().contains("\ngalera_schema_run_exit_code 3\n"));
     let told_by = || std::fs::read_to_string(&told).unwrap_or_default();
-    until("the messages of the tool", Duration::from_secs(10), async || told_by().lines().count() == 4).await;
+    until("the messages of the tool", async || told_by().lines().count() == 4).await;
     let last: Value = serde_json::from_str(told_by().lines().last().unwrap()).unwrap();
     assert_eq!(
         (&last["command"], &last["event"], &last["exit_code"]),
@@ -66,10 +64,7 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
         })
     };
     let open = "select count(*) from galera_schema.run where state = 'running'";
-    until("the run is open", Duration::from_secs(20), async || {
-        node.value(open).await.is_ok_and(|open| open.as_deref() == Some("1"))
-    })
-    .await;
+    until("the run is open", async || node.value(open).await.is_ok_and(|open| open.as_deref() == Some("1"))).await;
     let seen = schema_with(&config, &["status", "--follow"]).expect_code(0);
     roll.await.unwrap().expect_code(0);
     assert!(seen.stdout.contains("ended: done"), "{}", seen.stdout);

@@ -19,7 +19,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, pipe2};
 
 use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition, settings};
-use crate::support::{Ran, database, program, trial, until};
+use crate::support::{PATIENCE, Ran, database, program, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -111,6 +111,11 @@ impl Running {
         false
     }
 
+    /// How many events of a kind have been read.
+    pub fn times_seen(&self, kind: &str) -> usize {
+        self.read.iter().filter(|line| line.contains(&format!("\"kind\":\"{kind}\""))).count()
+    }
+
     /// Reads one event. False when the program has ended.
     pub fn next_event(&mut self) -> bool {
         self.lines.next().and_then(Result::ok).map(|line| self.read.push(line)).is_some()
@@ -174,7 +179,7 @@ async fn killed_at_every_step() -> Result<(), Error> {
     for (step, times) in STEPS {
         database(&sandbox, "re_kill").await;
         sandbox.nodes()[0].execute("create table re_kill.t (id int primary key, a int)").await?;
-        sandbox.nodes()[0].execute("insert into re_kill.t select seq, seq from seq_1_to_1000").await.ok();
+        sandbox.nodes()[0].execute("insert into re_kill.t select seq, seq from re_kill.seq_1_to_1000").await?;
         let sql = "alter table re_kill.t add index ia (a)";
         let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
         assert!(run.until(step, *times), "no {step} number {times}");
@@ -184,6 +189,10 @@ async fn killed_at_every_step() -> Result<(), Error> {
         eprintln!("killed at {step} {times}: resume ended with {}", resumed.code);
         resumed.expect_code(0);
         assert!(assert_equal(&sandbox, "re_kill.t").await.contains("ia a"), "killed at {step} {times}");
+        for node in sandbox.nodes() {
+            let through_index = "select concat(count(*), ' ', sum(a)) from re_kill.t force index (ia) where a = id";
+            assert_eq!(node.value(through_index).await?.as_deref(), Some("1000 500500"), "killed at {step} {times}");
+        }
         assert_all_home(&sandbox).await;
     }
     Ok(())
@@ -287,7 +296,7 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         let mut run =
             Running::in_step(config.path(), &["apply", "--method", "toi", "--accept", "write-stall", "-e", &sql]);
         assert!(run.until("toi_sent", 1));
-        until("the statement runs", Duration::from_secs(20), async || {
+        until("the statement runs", async || {
             let running =
                 "select count(*) from information_schema.processlist where command = 'Query' and info like 'alter %'";
             first.value(running).await.unwrap().as_deref() != Some("0")
@@ -295,10 +304,7 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         .await;
         run.signal(Signal::SIGKILL);
         run.end();
-        until("the first node has it", Duration::from_secs(60), async || {
-            definition(first, "re_undo.t").await != before
-        })
-        .await;
+        until("the first node has it", async || definition(first, "re_undo.t").await != before).await;
         let others = definition(&sandbox.nodes()[1], "re_undo.t").await;
         eprintln!("another node has it too: {}", others != before);
         // The way back drops a column, and somebody may have written to it.
@@ -343,7 +349,7 @@ async fn a_state_transfer_in_between() -> Result<(), Error> {
     moved.stop().await?;
     std::fs::remove_file(moved.data_dir().join("grastate.dat")).unwrap();
     moved.start().await?;
-    moved.wait_synced(Duration::from_secs(60)).await?;
+    moved.wait_synced(PATIENCE).await?;
     assert_eq!(moved.value(has).await?.as_deref(), Some("0"), "the state transfer took the index away");
     schema(config.path(), &["resume"]).expect_code(0);
     assert!(assert_equal(&sandbox, "re_sst.t").await.contains("ia a"));
@@ -436,7 +442,7 @@ esac
     let before = assert_equal(&sandbox, "re_cut.t").await;
     let sql = "alter table re_cut.t add index ia (a)";
     let run = Running::start(two.path(), &["apply", "--method", "rsu", "-e", sql]);
-    until("the order is given", Duration::from_secs(20), async || log().contains("drain ")).await;
+    until("the order is given", async || log().contains("drain ")).await;
     run.signal(Signal::SIGINT);
     assert_eq!(run.end(), 5);
     let node = log().split_whitespace().nth(1).unwrap().to_owned();
@@ -446,13 +452,13 @@ esac
     // Killed before the balancer shows anything: what is remembered is put back, whatever the balancer says.
     std::fs::remove_file(folder.path().join("log")).unwrap();
     let run = Running::start(two.path(), &["apply", "--method", "rsu", "-e", sql]);
-    until("the order is given", Duration::from_secs(20), async || log().contains("drain ")).await;
+    until("the order is given", async || log().contains("drain ")).await;
     run.signal(Signal::SIGKILL);
     run.end();
     schema(two.path(), &["abort"]).expect_code(0);
     assert!(log().contains(&format!("admit {node}")), "{}", log());
     // Nobody has ended the balancer's command: it still drains the node, and a person puts it back.
-    until("the command has ended", Duration::from_secs(20), async || log().contains("drained")).await;
+    until("the command has ended", async || log().contains("drained")).await;
     assert!(Command::new(&script).args(["admit", &node]).status().unwrap().success());
     assert_eq!(assert_equal(&sandbox, "re_cut.t").await, before);
     assert_all_home(&sandbox).await;
@@ -460,7 +466,7 @@ esac
     // The balancer itself goes away for good: the run ends where a person says so, and only then.
     std::fs::remove_file(folder.path().join("log")).unwrap();
     let run = Running::start(two.path(), &["apply", "--method", "rsu", "-e", sql]);
-    until("the node is drained", Duration::from_secs(20), async || log().contains("drained")).await;
+    until("the node is drained", async || log().contains("drained")).await;
     run.signal(Signal::SIGKILL);
     run.end();
     std::fs::remove_file(&script).unwrap();

@@ -1,7 +1,6 @@
 //! Migrations as people and frameworks write them: schema changes and row changes in one file.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
@@ -85,10 +84,7 @@ async fn each_row_changes_once() -> Result<(), String> {
             .spawn()
             .unwrap();
         let far = format!("SELECT COUNT(*) FROM rows_once.t WHERE n > 0 HAVING COUNT(*) >= {part}");
-        until("some rows have changed", Duration::from_secs(240), async || {
-            sandbox.nodes()[0].value(&far).await.unwrap().is_some()
-        })
-        .await;
+        until("some rows have changed", async || sandbox.nodes()[0].value(&far).await.unwrap().is_some()).await;
         child.kill().unwrap();
         child.wait().unwrap();
         command = vec!["resume", "--yes"];

@@ -11,10 +11,11 @@ use galera_schema::failure::Failure;
 use galera_schema::plan::{AfterDrainTimeout, Method, Pass, Plan, PlannedStatement, Policy};
 use galera_schema::run::Ending;
 use galera_schema::sandbox::{Node, Sandbox};
+use mysql_async::prelude::Queryable;
 use serde_json::json;
 
 pub use crate::support::shared as cluster;
-use crate::support::until;
+use crate::support::{PATIENCE, caught_up};
 
 /// A statement on a table: what is sent, and what undoes it.
 pub struct Step<'a> {
@@ -127,17 +128,18 @@ pub async fn apply(sandbox: &Sandbox, plan: Plan) -> (Result<Ending, Failure>, E
 /// Every node Synced, in rotation, not desynced, and globals as a sandbox has them.
 pub async fn assert_all_home(sandbox: &Sandbox) {
     for node in sandbox.nodes() {
-        node.wait_synced(Duration::from_secs(20)).await.unwrap();
+        node.wait_synced(PATIENCE).await.unwrap();
         let globals =
             "select concat(@@global.wsrep_desync, @@global.wsrep_osu_method, @@global.slave_type_conversions)";
         assert_eq!(node.value(globals).await.unwrap().as_deref(), Some("OFFTOI"), "{}", node.name());
     }
     for haproxy in sandbox.haproxies() {
-        haproxy.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+        haproxy.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     }
 }
 
-/// How a node defines a table.
+/// How a node defines a table: its columns as `name type nullable` and its keys as `key column`, for tests to look for, and
+/// then all that SHOW CREATE TABLE prints, without the table's name and its next AUTO_INCREMENT value.
 pub async fn definition(node: &Node, table: &str) -> String {
     let (database, name) = table.split_once('.').unwrap();
     let columns = format!(
@@ -148,28 +150,42 @@ pub async fn definition(node: &Node, table: &str) -> String {
         "select group_concat(index_name, ' ', column_name order by index_name, seq_in_index) from \
          information_schema.statistics where table_schema = '{database}' and table_name = '{name}'"
     );
-    format!("{:?} {:?}", node.value(&columns).await.unwrap(), node.value(&keys).await.unwrap())
+    let mut conn = node.connect().await.unwrap();
+    let created: Option<(String, String)> = conn.query_first(format!("show create table {table}")).await.unwrap();
+    conn.disconnect().await.unwrap();
+    let (_, created) = created.unwrap();
+    let words = created.split_once('\n').unwrap().1.split(' ').filter(|word| !word.starts_with("AUTO_INCREMENT="));
+    let created = words.collect::<Vec<_>>().join(" ");
+    format!("{:?} {:?}\n{created}", node.value(&columns).await.unwrap(), node.value(&keys).await.unwrap())
 }
 
 /// All nodes hold the same definition of a table; gives it.
 pub async fn assert_equal(sandbox: &Sandbox, table: &str) -> String {
-    let first = definition(&sandbox.nodes()[0], table).await;
-    for node in &sandbox.nodes()[1..] {
-        // A table that the test itself has just made may still be on its way.
-        node.value("set statement wsrep_sync_wait = 1 for select 1").await.unwrap();
-        assert_eq!(definition(node, table).await, first, "{}", node.name());
+    let mut definitions = Vec::new();
+    for node in sandbox.nodes() {
+        caught_up(node).await;
+        definitions.push(definition(node, table).await);
+        assert_eq!(definitions.last(), definitions.first(), "{}", node.name());
     }
-    first
+    definitions.swap_remove(0)
 }
 
-/// All nodes hold as many rows; waits for replication.
+/// All nodes hold the same values in every row. Nobody may write meanwhile.
 pub async fn assert_same_rows(sandbox: &Sandbox, table: &str) {
-    until("the nodes hold the same rows", Duration::from_secs(20), async || {
-        let mut sums = Vec::new();
-        for node in sandbox.nodes() {
-            sums.push(node.value(&format!("select count(*) from {table}")).await.unwrap());
-        }
-        sums.windows(2).all(|pair| pair[0] == pair[1])
-    })
-    .await;
+    let (database, name) = table.split_once('.').unwrap();
+    let columns = format!(
+        "select group_concat('quote(`', column_name, '`)' order by column_name) from information_schema.columns where \
+         table_schema = '{database}' and table_name = '{name}'"
+    );
+    let mut digests = Vec::new();
+    for node in sandbox.nodes() {
+        caught_up(node).await;
+        let columns = node.value(&columns).await.unwrap().expect("the table is there");
+        let hash = format!("conv(left(md5(concat_ws(',', {columns})), 12), 16, 10)");
+        let digest = format!(
+            "select concat(count(*), ' rows, sum of hashes ', ifnull(sum(cast({hash} as unsigned)), 0)) from {table}"
+        );
+        digests.push(node.value(&digest).await.unwrap());
+        assert_eq!(digests.last(), digests.first(), "{table} on {}", node.name());
+    }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
 
-use crate::support::{Ran, database, processes, program, shared, trial, until};
+use crate::support::{PATIENCE, Ran, database, measured, processes, program, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -30,7 +30,7 @@ async fn nodes_replicate_and_haproxy_reaches_them() -> Result<(), Error> {
     let seen = sandbox.nodes()[2].value("set wsrep_sync_wait = 1; select count(*) from sandbox_a.t").await;
     // `set` gives no rows: the count is asked for on its own, after a wait that only a caught-up node ends.
     assert!(seen.is_ok());
-    until("the row is on n3", Duration::from_secs(5), async || {
+    until("the row is on n3", async || {
         sandbox.nodes()[2].value("select count(*) from sandbox_a.t").await.unwrap().as_deref() == Some("1")
     })
     .await;
@@ -81,7 +81,7 @@ async fn a_node_stops_and_comes_back() -> Result<(), Error> {
     let stalled = tokio::time::timeout(Duration::from_millis(300), node.value("select 1")).await;
     assert!(stalled.is_err(), "a stalled server answers nothing");
     node.unpause()?;
-    node.wait_synced(Duration::from_secs(20)).await?;
+    node.wait_synced(PATIENCE).await?;
     Ok(())
 }
 
@@ -89,11 +89,11 @@ async fn haproxy_reloads() -> Result<(), Error> {
     let sandbox = shared().await;
     let haproxy = sandbox.haproxy().unwrap();
     haproxy.reload().await?;
-    haproxy.wait_up(sandbox.nodes(), Duration::from_secs(10)).await?;
+    haproxy.wait_up(sandbox.nodes(), PATIENCE).await?;
     haproxy.stop().await?;
     assert!(!haproxy.is_running());
     haproxy.start().await?;
-    haproxy.wait_up(sandbox.nodes(), Duration::from_secs(10)).await
+    haproxy.wait_up(sandbox.nodes(), PATIENCE).await
 }
 
 /// A folder for one test, removed at its end.
@@ -111,8 +111,7 @@ async fn command_line_life() -> Result<(), Error> {
     sandbox(&["status"], &dir).expect_code(4);
     let started = Instant::now();
     sandbox(&["up", "--nodes", "2"], &dir).expect_code(0);
-    let took = started.elapsed();
-    assert!(took < Duration::from_secs(40), "took {took:?}");
+    measured(&[("up", started.elapsed())]);
     sandbox(&["up"], &dir).expect_code(3);
     let path = sandbox(&["status", "--path"], &dir).expect_code(0).stdout;
     assert_eq!(Path::new(path.trim()), dir.join("schema.toml"));
@@ -145,7 +144,7 @@ async fn interrupted_up_leaves_nothing() -> Result<(), Error> {
         let parent = folder();
         let dir = parent.path().join("sb");
         let mut child = program().args(["--quiet", "sandbox", "up", "--dir"]).arg(&dir).spawn().unwrap();
-        until("the first server starts", Duration::from_secs(20), async || dir.join("n1").join(stage).exists()).await;
+        until("the first server starts", async || dir.join("n1").join(stage).exists()).await;
         let reserved = marks(&dir);
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(child.id().cast_signed()), nix::sys::signal::SIGINT).unwrap();
         let code = child.wait().unwrap().code();

@@ -1,7 +1,6 @@
 //! Triggers that a migration makes and removes while clients write to their table.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Node, Sandbox};
 use libtest_mimic::Trial;
@@ -12,8 +11,6 @@ use nix::sys::signal::Signal;
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
 use crate::support::{database, schema_with, trial, until};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -101,8 +98,7 @@ async fn a_killed_run_is_finished() -> Result<(), Error> {
         let sql = "create trigger tr_kill.own before update on tr_kill.t for each row set new.seen = 1";
         let mut run = Running::start(config.path(), &["apply", "--yes", "-e", sql]);
         assert!(run.until("toi_sent", 1));
-        until("two nodes have the trigger", PATIENCE, async || !triggers(&sandbox, "tr_kill").await[1].is_empty())
-            .await;
+        until("two nodes have the trigger", async || !triggers(&sandbox, "tr_kill").await[1].is_empty()).await;
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
         let sessions = format!(
@@ -110,7 +106,7 @@ async fn a_killed_run_is_finished() -> Result<(), Error> {
              in (connection_id(), {})",
             holder.id()
         );
-        until("what was sent to the last node has given up", PATIENCE, async || {
+        until("what was sent to the last node has given up", async || {
             last.value(&sessions).await.unwrap().as_deref() == Some("0")
         })
         .await;

@@ -1,8 +1,6 @@
 //! The migration is played on empty copies first: what the server refuses is known before anything has changed, and
 //! nothing of the play is left anywhere.
 
-use std::time::Duration;
-
 use galera_schema::sandbox::{Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
 use serde_json::Value;
@@ -131,6 +129,6 @@ async fn what_a_killed_plan_left_is_dropped() -> Result<(), String> {
     sandbox.nodes()[1].execute(left).await.unwrap();
     assert_eq!(scratch(&sandbox).await, 1);
     schema(&sandbox, &["plan", "-e", "CREATE DATABASE twin_other"]).expect_code(0);
-    until("the scratch database is dropped", Duration::from_secs(5), async || scratch(&sandbox).await == 0).await;
+    until("the scratch database is dropped", async || scratch(&sandbox).await == 0).await;
     Ok(())
 }

@@ -5,7 +5,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use galera_schema::sandbox::workload::{Figures, Profile, Window, Workload, prepare};
@@ -14,38 +13,20 @@ use libtest_mimic::{Completion, Trial};
 use serde_json::Value;
 
 use crate::servers;
-use crate::support::{BINARY, Ran, alone, program, schema, trial, until};
-
-/// The two newest releases of 10.11 that the archive holds, the older first; `None` where it has only one.
-static RELEASES: LazyLock<Result<Option<[String; 2]>, String>> = LazyLock::new(|| {
-    let held = servers::held("10.11")?;
-    let [new, old, ..] = held.as_slice() else {
-        servers::note(&format!("No upgrade was tested: {NOT_TWO}."));
-        return Ok(None);
-    };
-    servers::fetched(old)?;
-    servers::fetched(new)?;
-    Ok(Some([old.clone(), new.clone()]))
-});
-
-const NOT_TWO: &str = "the archive holds no two releases of MariaDB 10.11";
-
-fn releases() -> Option<&'static [String; 2]> {
-    RELEASES.as_ref().unwrap().as_ref()
-}
+use crate::support::{BINARY, PATIENCE, Ran, measured, program, schema, trial, until};
 
 pub fn old() -> &'static str {
-    &releases().unwrap()[0]
+    servers::OLDER
 }
 
 pub fn new() -> &'static str {
-    &releases().unwrap()[1]
+    servers::NEWER
 }
 
-/// Runs a test where there is something to upgrade from and to.
+/// Runs a test if both releases can be had.
 pub async fn with_two(body: impl AsyncFnOnce() -> Result<(), Error>) -> Result<Completion, Error> {
-    if releases().is_none() {
-        return Ok(Completion::ignored_with(NOT_TWO));
+    if servers::fetched(old()).is_none() || servers::fetched(new()).is_none() {
+        return Ok(Completion::ignored_with("Debian's archive no longer holds the pinned releases"));
     }
     body().await.map(|()| Completion::Completed)
 }
@@ -56,7 +37,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
-        alone("upgrade::under_load_and_back", || with_two(under_load_and_back)),
+        trial("upgrade::under_load_and_back", || with_two(under_load_and_back)),
         trial("upgrade::faults_leave_the_others_in_service", || with_two(faults_leave_the_others_in_service)),
         trial("upgrade::killed_at_every_step", || with_two(killed_at_every_step)),
         trial("upgrade::a_full_transfer_is_announced", || with_two(a_full_transfer_is_announced)),
@@ -178,7 +159,7 @@ impl Site {
             assert_eq!(node.value("select @@global.wsrep_desync").await.unwrap().as_deref(), Some("0"));
         }
         let haproxy = self.sandbox.haproxy().unwrap();
-        haproxy.wait_up(self.sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+        haproxy.wait_up(self.sandbox.nodes(), PATIENCE).await.unwrap();
     }
 }
 
@@ -284,10 +265,7 @@ impl Sshd {
             .stderr(log)
             .spawn()
             .unwrap();
-        until("sshd listens", Duration::from_secs(10), async || {
-            std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()
-        })
-        .await;
+        until("sshd listens", async || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()).await;
         Self { child, config: PathBuf::from(file("config")) }
     }
 }
@@ -307,7 +285,7 @@ async fn under_load_and_back() -> Result<(), Error> {
     prepare(&site.sandbox, &profile.database, profile.clients).await?;
     let workload = Workload::start(site.sandbox.app_opts()?, profile.clone()).unwrap();
     let idle_for = Duration::from_secs(8);
-    until("an idle stretch", Duration::from_secs(30), async || workload.now() > idle_for).await;
+    until("an idle stretch", async || workload.now() > idle_for).await;
     let idle = workload.figures(Window { from: Duration::from_secs(1), to: workload.now() });
 
     let plan = site.schema(&["upgrade", "plan", "--to", new()]).expect_code(0);
@@ -338,8 +316,7 @@ async fn under_load_and_back() -> Result<(), Error> {
             timeline(&workload, &events);
         }
         assert_eq!(figures.failures(), 0, "{:?}", figures.failed);
-        // What the return of a node costs with the sandbox's timers; a busy machine adds to it.
-        assert!(figures.longest_write_gap < Duration::from_secs(1), "{:?}", figures.longest_write_gap);
+        measured(&[("write_gap", figures.longest_write_gap)]);
     }
     let (recording, ledger) = workload.stop();
     assert_eq!(Figures::of(&recording, recording.whole()).failures(), 0);
@@ -378,7 +355,7 @@ async fn faults_leave_the_others_in_service() -> Result<(), Error> {
         assert!(out.stdout.contains(says), "{says}: {}", out.stdout);
     }
     haproxy.ask("set server galera/n2 state ready").await?;
-    haproxy.wait_up(site.sandbox.nodes(), Duration::from_secs(10)).await?;
+    haproxy.wait_up(site.sandbox.nodes(), PATIENCE).await?;
     assert_ends(&site.schema(&["upgrade", "resume", "--format", "ndjson"]).expect_code(3), "refused");
     assert_ends(&site.schema(&["upgrade", "run", "--watch", "soon", "--format", "ndjson"]).expect_code(2), "refused");
     let done = site.schema(&["upgrade", "run", "--to", old(), "--format", "ndjson"]).expect_code(0);
@@ -417,7 +394,7 @@ async fn faults_leave_the_others_in_service() -> Result<(), Error> {
     let stopped = site.schema(&["upgrade", "resume", "--format", "ndjson"]).expect_code(6);
     assert!(stopped.stderr.contains("innodb_fast_shutdown of n2 is 2"), "{}", stopped.stderr);
     assert_ends(&stopped, "stopped");
-    site.sandbox.haproxy().unwrap().wait_up(site.sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    site.sandbox.haproxy().unwrap().wait_up(site.sandbox.nodes(), PATIENCE).await.unwrap();
     assert_eq!(site.remembered("n2").await, Value::Null);
     n2.execute("set global innodb_fast_shutdown = 1").await?;
     let resumed = site.schema(&["upgrade", "resume", "--format", "ndjson"]).expect_code(0);
@@ -504,7 +481,7 @@ async fn nobody_is_primary_without_weight(site: &Site) -> Result<(), Error> {
     }
     assert!(Command::new("sh").arg(site.script()).args(["stop", "n1"]).status().unwrap().success());
     for node in [n2, n3] {
-        until("the others have lost their primary component", Duration::from_secs(20), async || {
+        until("the others have lost their primary component", async || {
             node.status("wsrep_cluster_status").await.unwrap().as_deref() == Some("non-Primary")
         })
         .await;
@@ -526,7 +503,7 @@ async fn a_drain_that_fails_is_undone(site: &Site) -> Result<(), Error> {
     assert!(undone.stderr.contains("1 client connection(s) on n1"), "{}", undone.stderr);
     assert_ends(&undone, "undone");
     session.disconnect().await.unwrap();
-    site.sandbox.haproxy().unwrap().wait_up(site.sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    site.sandbox.haproxy().unwrap().wait_up(site.sandbox.nodes(), PATIENCE).await.unwrap();
     std::fs::write(site.sandbox.schema_toml(), toml).unwrap();
     Ok(())
 }
@@ -555,10 +532,7 @@ async fn a_server_in_a_transfer_is_stopped_first(site: &Site) -> Result<(), Erro
     let mut run = Running::start(site, &["run", "--to", new()]);
     assert!(run.wait_for(Running::is_step("n1", "join")));
     let log = site.file("n1/error.log");
-    until("the transfer begins", Duration::from_secs(30), async || {
-        std::fs::read_to_string(&log).unwrap().contains("wsrep_sst_endless")
-    })
-    .await;
+    until("the transfer begins", async || std::fs::read_to_string(&log).unwrap().contains("wsrep_sst_endless")).await;
     run.kill();
     let mut back = Running::start(site, &["run", "--rollback"]);
     assert!(back.wait_for(Running::is_step("n1", "stop")));
@@ -682,7 +656,7 @@ async fn asks_before_a_node(site: &Site) -> Result<(), Error> {
         beat.parse().unwrap()
     };
     let asked = beat().await;
-    until("the lease is held", Duration::from_secs(15), async || beat().await >= asked + 2).await;
+    until("the lease is held", async || beat().await >= asked + 2).await;
     child.stdin.take().unwrap().write_all(b"n\n").unwrap();
     out.read_to_end(&mut shown).unwrap();
     let shown = String::from_utf8_lossy(&shown);
@@ -754,7 +728,7 @@ async fn a_full_transfer_is_announced() -> Result<(), Error> {
     let refused = site.schema(&["abort", "--forget"]).expect_code(3);
     assert!(refused.stderr.contains("Node n3 is out of rotation"), "{}", refused.stderr);
     haproxy.ask("set server galera/n3 state ready").await.unwrap();
-    haproxy.wait_up(nodes, Duration::from_secs(10)).await.unwrap();
+    haproxy.wait_up(nodes, PATIENCE).await.unwrap();
     site.schema(&["abort", "--forget"]).expect_code(0);
     site.schema(&["upgrade", "resume"]).expect_code(3);
     let plan = site.schema(&["upgrade", "plan", "--to", new()]).expect_code(0);

@@ -6,7 +6,7 @@ use galera_schema::sandbox::Error;
 use galera_schema::sandbox::workload::{Figures, Kind, Profile, Window, Workload, fill, prepare};
 use libtest_mimic::Trial;
 
-use crate::support::{shared, trial, until};
+use crate::support::{PATIENCE, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -26,7 +26,7 @@ async fn idle_cluster_gives_no_errors_and_loses_nothing() -> Result<(), Error> {
     prepare(&sandbox, &profile.database, profile.clients).await?;
     fill(&sandbox, &profile.database, profile.rows, |_| ()).await?;
     let workload = Workload::start(sandbox.app_opts()?, profile.clone()).unwrap();
-    until("a thousand writes", Duration::from_secs(30), async || {
+    until("a thousand writes", async || {
         workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes > 1_000
     })
     .await;
@@ -52,14 +52,14 @@ async fn a_cut_and_a_stall_show() -> Result<(), Error> {
     prepare(&sandbox, &profile.database, profile.clients).await?;
     let workload = Workload::start(sandbox.app_opts()?, profile).unwrap();
     let writes = |workload: &Workload| workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes;
-    until("writes", Duration::from_secs(20), async || writes(&workload) > 50).await;
+    until("writes", async || writes(&workload) > 50).await;
 
     // No write commits anywhere while one node answers nothing: each message waits for all members.
     let from = workload.now();
     sandbox.nodes()[2].pause()?;
     tokio::time::sleep(Duration::from_millis(800)).await;
     sandbox.nodes()[2].unpause()?;
-    until("writes after the stall", Duration::from_secs(10), async || {
+    until("writes after the stall", async || {
         workload.recording().samples().last().is_some_and(|s| s.is_acknowledged_write() && s.start > from)
     })
     .await;
@@ -69,16 +69,10 @@ async fn a_cut_and_a_stall_show() -> Result<(), Error> {
 
     let haproxy = sandbox.haproxy().unwrap();
     haproxy.stop().await?;
-    until("failures", Duration::from_secs(10), async || {
-        workload.figures(Window { from: stall.to, to: workload.now() }).failures() > 3
-    })
-    .await;
+    until("failures", async || workload.figures(Window { from: stall.to, to: workload.now() }).failures() > 3).await;
     haproxy.start().await?;
     let back = workload.now();
-    until("writes again", Duration::from_secs(10), async || {
-        workload.figures(Window { from: back, to: workload.now() }).writes > 20
-    })
-    .await;
-    haproxy.wait_up(sandbox.nodes(), Duration::from_secs(10)).await?;
+    until("writes again", async || workload.figures(Window { from: back, to: workload.now() }).writes > 20).await;
+    haproxy.wait_up(sandbox.nodes(), PATIENCE).await?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A few rows of what was measured, so that a rule that goes wrong is seen without a server. `tests/oracle` is the referee.
+//! A few rows of what was measured, so that a rule that goes wrong is seen without a server. `tests/live/oracle` is the referee.
 
 use super::{Moves, judge};
 use crate::ddl::model::{Catalog, HiddenDocId};
@@ -309,7 +309,7 @@ fn without_the_table_the_worst_that_is_possible_is_said_to_be_so() {
 }
 
 /// What two keys have to agree in to be one: compare_keys_but_name() in the server. Seen on both servers
-/// (`tests/oracle/written.rs`), as all rows from here on.
+/// (`tests/live/oracle/written.rs`), as all rows from here on.
 #[test]
 fn keys_are_the_same_only_where_the_server_says_so() {
     use Algorithm::{Instant, Nocopy};

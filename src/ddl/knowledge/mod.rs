@@ -15,14 +15,3 @@ pub(crate) use features::features;
 pub(crate) use reserved_words::{newly_reserved, reserved_since};
 pub use rules::{Asks, RULES, Rule, Versions};
 pub(crate) use rules::{INSTANT_BLOCKERS, LOCKS};
-
-use crate::sql::ServerVersion;
-
-/// The releases on which `tests/oracle` has held every rule against the server. A wrong prediction on one of them fails
-/// the tests; on any other it is reported, to be studied before the release is added here.
-pub const MEASURED: &[ServerVersion] = &[
-    ServerVersion::new(10, 11, 18),
-    ServerVersion::new(10, 11, 19),
-    ServerVersion::new(11, 8, 6),
-    ServerVersion::new(11, 8, 9),
-];

@@ -3,7 +3,7 @@
 //! A rule applies when all facts of `all` hold, one of `any` does, and none of `none` does. The most expensive of [`RULES`] that
 //! applies decides; when none does, the statement is metadata. The strongest of [`LOCKS`] that applies to that is the lock.
 //!
-//! Sources: "M" measured by `tests/oracle` on the releases in [`super::MEASURED`], "S" the server's source (function
+//! Sources: "M" measured by `tests/live/oracle` on 10.11.18, 10.11.19, 11.8.6 and 11.8.9, "S" the server's source (function
 //! named), "D" the manual (page named), with the MDEV of the change where there is one.
 
 use super::Fact::{self, *};

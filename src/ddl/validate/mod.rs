@@ -1,7 +1,7 @@
 //! Why a server refuses a statement, as far as its text and the tables show it.
 //!
 //! Nothing here guesses: where a fact is missing, nothing is said. `fixtures/refusals` holds statements with what they
-//! meet, and `tests/oracle` asks real servers whether it is so.
+//! meet, and `tests/live/oracle` asks real servers whether it is so.
 
 mod columns;
 mod expressions;

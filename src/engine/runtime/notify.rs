@@ -98,12 +98,14 @@ mod tests {
         let mut board = Board { run: "r1".into(), command: "apply".into(), ..Board::default() };
         board.finish("resumable", 6, "n2 is gone");
         let message = message(News::Finished, &board, "n2 is gone");
-        let begun = Instant::now();
-        send(&format!("sleep 0.3; cat > {0}.part; mv {0}.part {0}", file.display()), &message);
+        // The command cannot end before `send` has returned.
+        let wait = format!("until [ -e {0}.go ]; do sleep 0.02; done", file.display());
+        send(&format!("{wait}; cat > {0}.part; mv {0}.part {0}", file.display()), &message);
         send("exec false", &message);
         send("/no/such/program", &message);
-        assert!(begun.elapsed() < Duration::from_millis(300));
-        while !file.exists() && begun.elapsed() < Duration::from_secs(10) {
+        std::fs::write(file.with_extension("go"), "").unwrap();
+        let begun = Instant::now();
+        while !file.exists() && begun.elapsed() < Duration::from_secs(180) {
             thread::sleep(Duration::from_millis(20));
         }
         let sent: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();

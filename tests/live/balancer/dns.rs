@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use galera_schema::balancer::{Error, Fleet, Trouble};
 use galera_schema::config::ServerNames;
@@ -66,8 +65,8 @@ async fn places(haproxy: &Haproxy) -> BTreeMap<String, String> {
 }
 
 async fn all_serve(haproxy: &Haproxy, fleet: &Fleet) {
-    until("DNS has given every node a place", Duration::from_secs(20), async || places(haproxy).await.len() == 3).await;
-    until("every node serves", Duration::from_secs(20), async || {
+    until("DNS has given every node a place", async || places(haproxy).await.len() == 3).await;
+    until("every node serves", async || {
         fleet.serves("n1").await.unwrap() && fleet.serves("n2").await.unwrap() && fleet.serves("n3").await.unwrap()
     })
     .await;
@@ -117,14 +116,10 @@ async fn haproxy_whose_servers_come_from_dns() -> Result<(), Error> {
     assert!(fleet.watch(&saved).await?.holds && !fleet.serves("n1").await? && fleet.serves("n2").await?);
     turn.store(1, Ordering::Relaxed);
     reload(haproxy).await;
-    until("the drain holds after the reload", Duration::from_secs(20), async || {
-        fleet.watch(&saved).await.is_ok_and(|watch| watch.holds)
-    })
-    .await;
+    until("the drain holds after the reload", async || fleet.watch(&saved).await.is_ok_and(|watch| watch.holds)).await;
     // HAProxy fills the places in the order of an answer, and by chance that is the old one.
     for _ in 0..20 {
-        until("DNS has given every node a place", Duration::from_secs(20), async || places(haproxy).await.len() == 3)
-            .await;
+        until("DNS has given every node a place", async || places(haproxy).await.len() == 3).await;
         if places(haproxy).await != before {
             break;
         }
@@ -132,10 +127,8 @@ async fn haproxy_whose_servers_come_from_dns() -> Result<(), Error> {
         reload(haproxy).await;
     }
     assert_ne!(places(haproxy).await, before, "the reloads were to put the nodes in other places");
-    until("the drain holds after the last reload", Duration::from_secs(20), async || {
-        fleet.watch(&saved).await.is_ok_and(|watch| watch.holds)
-    })
-    .await;
+    until("the drain holds after the last reload", async || fleet.watch(&saved).await.is_ok_and(|watch| watch.holds))
+        .await;
     assert!(!fleet.serves("n1").await? && fleet.serves("n2").await?);
     fleet.admit(&saved).await?;
     fleet.wait_until_served(&saved).await?;

@@ -17,7 +17,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 use super::{behind_two, drain, fleet, reload, settings, states, unix};
-use crate::support::{trial, until};
+use crate::support::{PATIENCE, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -90,7 +90,7 @@ async fn what_was_found_out_of_service_stays_out(sandbox: &Sandbox) -> Result<()
     assert_eq!(states(first).await, before);
     first.ask("set server galera/n2 state ready").await.unwrap();
     first.ask("set server reports/n2 state ready").await.unwrap();
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
@@ -130,7 +130,7 @@ async fn a_drain_that_fails_half_way_is_rolled_back(sandbox: &Sandbox) -> Result
     assert!(error.balancer.contains(&second.stats_port().to_string()), "{error}");
     assert_eq!(states(first).await, before, "the one that could be drained is back");
     second.start().await.unwrap();
-    second.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    second.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
@@ -170,7 +170,7 @@ async fn the_last_ones_are_not_drained(sandbox: &Sandbox) -> Result<(), Error> {
     for server in ["reports/n1", "reports/n2", "galera/n1"] {
         first.ask(&format!("set server {server} state ready")).await.unwrap();
     }
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
@@ -189,7 +189,7 @@ async fn weights_and_backups_come_back(sandbox: &Sandbox) -> Result<(), Error> {
         text.lines().map(line).collect::<Vec<_>>().join("\n") + "\n"
     })
     .await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     first.ask("set server galera/n1 weight 7").await.unwrap();
     let before = states(first).await;
     let fleet = fleet(sandbox, settings(vec![unix(first.socket())], &["galera", "reports"]));
@@ -203,7 +203,7 @@ async fn weights_and_backups_come_back(sandbox: &Sandbox) -> Result<(), Error> {
     assert_eq!(states(first).await, before);
     assert!(before.contains(&"galera n1 0 7 1 0".to_owned()), "{before:?}");
     reconfigure(first, |_| old.clone()).await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
@@ -240,7 +240,7 @@ async fn an_agent_that_says_ready_does_not_end_a_drain(sandbox: &Sandbox) -> Res
         text.lines().map(line).collect::<Vec<_>>().join("\n") + "\n"
     })
     .await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
 
     // That this agent ends a drain of the plain kind within a moment is what makes the test one.
     agent_ends_a_drain(first).await;
@@ -257,7 +257,7 @@ async fn an_agent_that_says_ready_does_not_end_a_drain(sandbox: &Sandbox) -> Res
     assert_eq!(states(first).await, before);
     agent_ends_a_drain(first).await;
     reconfigure(first, |_| old.clone()).await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     end.store(true, Ordering::Relaxed);
     thread.join().unwrap();
     Ok(())
@@ -265,10 +265,8 @@ async fn an_agent_that_says_ready_does_not_end_a_drain(sandbox: &Sandbox) -> Res
 
 async fn agent_ends_a_drain(haproxy: &Haproxy) {
     haproxy.ask("set server galera/n2 state drain").await.unwrap();
-    until("the agent ends a drain", Duration::from_secs(5), async || {
-        states(haproxy).await.iter().any(|line| line.starts_with("galera n2 0 "))
-    })
-    .await;
+    until("the agent ends a drain", async || states(haproxy).await.iter().any(|line| line.starts_with("galera n2 0 ")))
+        .await;
 }
 
 /// A session through a HAProxy that lands on this node. A health check that is late on a busy machine may cut one.
@@ -305,7 +303,7 @@ async fn a_reload_does_not_hide_sessions_and_does_not_end_a_drain(sandbox: &Sand
     let watch = fleet.watch(&saved).await?;
     assert!(watch.holds && watch.repaired.is_empty() && watch.sessions == Some(1), "{watch:?}");
     session.disconnect().await.unwrap();
-    until("the old process has no session left", Duration::from_secs(10), async || {
+    until("the old process has no session left", async || {
         fleet.watch(&saved).await.is_ok_and(|watch| watch.holds && watch.sessions == Some(0))
     })
     .await;
@@ -386,7 +384,7 @@ const RULES: Rules =
 async fn a_stick_table_does_not_bring_sessions_past_a_drain(sandbox: &Sandbox) -> Result<(), Error> {
     let (first, _) = both(sandbox);
     let old = with_rules(first, "    stick-table type ip size 1k expire 1h\n    stick on dst\n").await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     let fleet = fleet(sandbox, settings(vec![unix(first.socket())], &["galera", "reports"]));
     let writer = lands_on(sandbox, first).await;
     // That a plain drain lets the sessions of the table through is what makes the test one.
@@ -415,14 +413,14 @@ async fn a_stick_table_does_not_bring_sessions_past_a_drain(sandbox: &Sandbox) -
     fleet.wait_until_served(&saved).await?;
     assert_eq!(states(first).await, before);
     reconfigure(first, |_| old.clone()).await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
 async fn a_rule_that_names_a_server_does_not_bring_sessions_past_an_empty_node(sandbox: &Sandbox) -> Result<(), Error> {
     let (first, _) = both(sandbox);
     let old = with_rules(first, "    use-server n2 if TRUE\n").await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     first.ask("set server galera/n2 weight 7").await.unwrap();
     let before = states(first).await;
     let fleet = fleet(sandbox, settings(vec![unix(first.socket())], &["galera", "reports"]));
@@ -460,7 +458,7 @@ async fn a_rule_that_names_a_server_does_not_bring_sessions_past_an_empty_node(s
     // Against `option persist` nothing helps; it is seen.
     reconfigure(first, |_| old.clone()).await;
     with_rules(first, "    use-server n2 if TRUE\n    option persist\n").await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     let saved = drain(&fleet, "n2").await?;
     fleet.wait_until_empty(&mut saved.clone(), &mut Nobody, RULES, |_| {}).await?;
     let came = session_on(sandbox, first, "n2").await;
@@ -469,7 +467,7 @@ async fn a_rule_that_names_a_server_does_not_bring_sessions_past_an_empty_node(s
     came.disconnect().await.unwrap();
     fleet.admit(&saved).await?;
     reconfigure(first, |_| old.clone()).await;
-    first.wait_up(sandbox.nodes(), Duration::from_secs(10)).await.unwrap();
+    first.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     Ok(())
 }
 
@@ -485,7 +483,7 @@ async fn a_health_check_that_cuts_sessions_finds_none() -> Result<(), Error> {
     let sandbox = Scoped::up("balancer-check", &options).await.unwrap();
     let _agents = ClusterCheck::start(sandbox.nodes()).unwrap();
     let haproxy = sandbox.haproxy().unwrap();
-    haproxy.wait_up(sandbox.nodes(), Duration::from_secs(20)).await.unwrap();
+    haproxy.wait_up(sandbox.nodes(), PATIENCE).await.unwrap();
     let fleet = fleet(&sandbox, settings(vec![unix(haproxy.socket())], &["galera"]));
     let mut session = session_on(&sandbox, haproxy, "n2").await;
     let saved = drain(&fleet, "n2").await?;
@@ -493,12 +491,11 @@ async fn a_health_check_that_cuts_sessions_finds_none() -> Result<(), Error> {
     session.query_drop("select sleep(0.5)").await.unwrap();
     assert_eq!(fleet.watch(&saved).await?.sessions, Some(1));
     session.disconnect().await.unwrap();
-    until("the node is empty", Duration::from_secs(5), async || fleet.watch(&saved).await.unwrap().sessions == Some(0))
-        .await;
+    until("the node is empty", async || fleet.watch(&saved).await.unwrap().sessions == Some(0)).await;
 
     let node = sandbox.node("n2").unwrap();
     node.execute("set global wsrep_desync = on").await.unwrap();
-    until("the check says DOWN", Duration::from_secs(10), async || {
+    until("the check says DOWN", async || {
         let view = &fleet.observe().await[0].1;
         view.as_ref().unwrap().node("n2").unwrap().places[0].status.starts_with("DOWN")
     })
@@ -511,7 +508,7 @@ async fn a_health_check_that_cuts_sessions_finds_none() -> Result<(), Error> {
     assert!(fleet.check().await?[0].node("n2").unwrap().places[0].status.starts_with("DOWN"));
     fleet.drain(&saved).await?;
     node.execute("set global wsrep_desync = off").await.unwrap();
-    node.wait_synced(Duration::from_secs(10)).await.unwrap();
+    node.wait_synced(PATIENCE).await.unwrap();
     fleet.admit(&saved).await?;
     fleet.wait_until_served(&saved).await?;
     let view = fleet.check().await?;

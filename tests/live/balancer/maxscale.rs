@@ -1,5 +1,5 @@
-//! A roll behind a real MaxScale: the one that `SCHEMA_TEST_MAXSCALE` names, or that is in PATH. Without one the test says so and
-//! passes; `tests/balancer/maxscale.rs` has a stand-in for every machine.
+//! A roll behind a real MaxScale: the one that `SCHEMA_TEST_MAXSCALE` names, or that is in PATH. Without one the test is
+//! ignored; `tests/balancer/maxscale.rs` has a stand-in for every machine.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -14,10 +14,13 @@ use serde_json::Value;
 
 use super::proxysql::failed;
 use crate::servers::{balancer, free_port};
-use crate::support::{alone, schema_with, until};
+use crate::support::{schema_with, trial, until};
 
 pub fn tests() -> Vec<Trial> {
-    vec![alone("balancer::maxscale_lets_every_node_go", lets_every_node_go)]
+    vec![
+        trial("balancer::maxscale_lets_every_node_go", lets_every_node_go)
+            .with_ignored_flag(balancer("MaxScale").is_none()),
+    ]
 }
 
 const DATABASE: &str = "behind_maxscale";
@@ -75,7 +78,7 @@ impl MaxScale {
 
     async fn start(&mut self) {
         self.child = Some(self.command.spawn().unwrap());
-        until("MaxScale has a master", Duration::from_secs(30), async || self.master().is_some()).await;
+        until("MaxScale has a master", async || self.master().is_some()).await;
     }
 
     fn stop(&mut self) {
@@ -108,7 +111,7 @@ const ROUTERS: [&str; 2] =
 
 /// The master comes last, and goes once another server has become it. No client notices anything.
 async fn lets_every_node_go() -> Result<(), galera_schema::sandbox::Error> {
-    let Some(program) = balancer("MaxScale") else { return Ok(()) };
+    let program = balancer("MaxScale").unwrap();
     let sandbox = Scoped::up("maxscale-live", &Options::default()).await?;
     let first = &sandbox.nodes()[0];
     first.execute("create user maxscale@'%' identified by 'maxscale'; grant all on *.* to maxscale@'%'").await?;
@@ -146,7 +149,7 @@ async fn lets_every_node_go() -> Result<(), galera_schema::sandbox::Error> {
                 proxy.start().await;
             }
             run.await.unwrap().expect_code(0);
-            until("the master is where it was", Duration::from_secs(20), async || proxy.master() == master).await;
+            until("the master is where it was", async || proxy.master() == master).await;
             if !restarts {
                 assert_eq!(failed(&workload, Duration::ZERO), [], "{router}");
             }

@@ -107,7 +107,7 @@ async fn states(haproxy: &Haproxy) -> Vec<String> {
 
 /// Reloads once the master has come to rest: a signal that meets it while it still carries out the last one is lost.
 async fn reload(haproxy: &Haproxy) {
-    until("HAProxy's master answers", Duration::from_secs(10), async || {
+    until("HAProxy's master answers", async || {
         let ask = async {
             let mut master = UnixStream::connect(haproxy.master_socket()).await?;
             master.write_all(b"show proc\n").await?;

@@ -1,5 +1,5 @@
-//! Rolls behind a real ProxySQL: the one that `SCHEMA_TEST_PROXYSQL` names, or that is in PATH. Without one these tests say so and
-//! pass; `tests/balancer/proxysql.rs` has a stand-in for every machine.
+//! Rolls behind a real ProxySQL: the one that `SCHEMA_TEST_PROXYSQL` names, or that is in PATH. Without one these tests are
+//! ignored; `tests/balancer/proxysql.rs` has a stand-in for every machine.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,19 +13,20 @@ use mysql_async::OptsBuilder;
 
 use crate::real_proxysql::ProxySql;
 use crate::servers::balancer;
-use crate::support::{Ran, alone, program, until};
+use crate::support::{Ran, program, trial, until};
 
 type Outcome = Result<(), galera_schema::sandbox::Error>;
 
 pub fn tests() -> Vec<Trial> {
-    vec![
-        alone("balancer::proxysql_without_galera_groups", || in_layouts(&[PLAIN, REPLICATION])),
-        alone("balancer::proxysql_with_one_writer", || in_layouts(&ONE_WRITER)),
-        alone("balancer::proxysql_with_three_writers", || in_layouts(&THREE_WRITERS)),
-        alone("balancer::proxysql_with_readers_by_hand", || in_layouts(&BY_HAND)),
-        alone("balancer::proxysql_with_a_peer", with_a_peer),
-        alone("balancer::proxysql_that_restarts", that_restarts),
-    ]
+    let tests = [
+        trial("balancer::proxysql_without_galera_groups", || in_layouts(&[PLAIN, REPLICATION])),
+        trial("balancer::proxysql_with_one_writer", || in_layouts(&ONE_WRITER)),
+        trial("balancer::proxysql_with_three_writers", || in_layouts(&THREE_WRITERS)),
+        trial("balancer::proxysql_with_readers_by_hand", || in_layouts(&BY_HAND)),
+        trial("balancer::proxysql_with_a_peer", with_a_peer),
+        trial("balancer::proxysql_that_restarts", that_restarts),
+    ];
+    tests.map(|test| test.with_ignored_flag(balancer("ProxySQL").is_none())).into()
 }
 
 /// The database of the load.
@@ -103,8 +104,8 @@ impl Layout {
     }
 }
 
-async fn cluster(proxies: usize) -> Option<(Scoped, Vec<ProxySql>, PathBuf)> {
-    let program = balancer("ProxySQL")?;
+async fn cluster(proxies: usize) -> (Scoped, Vec<ProxySql>, PathBuf) {
+    let program = balancer("ProxySQL").unwrap();
     let sandbox = Scoped::up("proxysql-live", &Options::default()).await.unwrap();
     sandbox.nodes()[0].execute("create user monitor@'%' identified by 'monitor'").await.unwrap();
     let proxies = ProxySql::start(&program, sandbox.dir(), proxies, MONITOR).await;
@@ -130,7 +131,7 @@ async fn cluster(proxies: usize) -> Option<(Scoped, Vec<ProxySql>, PathBuf)> {
     );
     let config = sandbox.dir().join("proxysql.toml");
     std::fs::write(&config, text).unwrap();
-    Some((sandbox, proxies, config))
+    (sandbox, proxies, config)
 }
 
 /// 20 pooled clients at a ProxySQL, with a database of their own.
@@ -146,7 +147,7 @@ async fn load(sandbox: &Sandbox, proxy: &ProxySql, database: &str) -> Workload {
     fill(sandbox, database, profile.rows, |_| ()).await.unwrap();
     let opts = OptsBuilder::from_opts(sandbox.app_opts().unwrap()).tcp_port(proxy.port).prefer_socket(Some(false));
     let workload = Workload::start(opts.into(), profile).unwrap();
-    until("the clients are at work", Duration::from_secs(60), async || {
+    until("the clients are at work", async || {
         workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes > 200
     })
     .await;
@@ -182,7 +183,7 @@ async fn settled(proxy: &ProxySql, expected: &BTreeMap<&'static str, Vec<String>
 }
 
 async fn in_layouts(layouts: &[Layout]) -> Outcome {
-    let Some((sandbox, proxies, config)) = cluster(1).await else { return Ok(()) };
+    let (sandbox, proxies, config) = cluster(1).await;
     let proxy = &proxies[0];
     PLAIN.apply(&proxies, &sandbox).await;
     let workload = load(&sandbox, proxy, DATABASE).await;
@@ -213,7 +214,7 @@ async fn in_layouts(layouts: &[Layout]) -> Outcome {
         layout.apply(&proxies, &sandbox).await;
         let from = workload.now();
         let child = roll(&config).spawn().unwrap();
-        until("n2 is drained", Duration::from_secs(60), async || {
+        until("n2 is drained", async || {
             let drained = |row: &String| {
                 row.contains(&format!(",{port},")) && (row.contains("OFFLINE_SOFT") || row.contains("ONLINE,0,0,0"))
             };
@@ -241,7 +242,7 @@ async fn in_layouts(layouts: &[Layout]) -> Outcome {
 }
 
 async fn with_a_peer() -> Outcome {
-    let Some((sandbox, proxies, config)) = cluster(2).await else { return Ok(()) };
+    let (sandbox, proxies, config) = cluster(2).await;
     for layout in [&PLAIN, &ONE_WRITER[0]] {
         layout.apply(&proxies, &sandbox).await;
         // Peers fetch what is new after three looks, a second apart.
@@ -259,7 +260,7 @@ async fn with_a_peer() -> Outcome {
 }
 
 async fn that_restarts() -> Outcome {
-    let Some((sandbox, mut proxies, config)) = cluster(1).await else { return Ok(()) };
+    let (sandbox, mut proxies, config) = cluster(1).await;
     for layout in [&PLAIN, &ONE_WRITER[0]] {
         layout.apply(&proxies, &sandbox).await;
         let before = proxies[0].servers().await;

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 
@@ -97,7 +96,7 @@ pub async fn votes_and_their_causes_are_seen() -> Result<(), Error> {
         node.execute_in("votes", &format!("set wsrep_sync_wait = 1; select 1; set wsrep_on = 0; {alone}")).await?;
         nodes[0].execute(&format!("insert into votes.t values ({number}, 0)")).await?;
         let mut seen = Vec::new();
-        until("the node is voted out", Duration::from_secs(60), || {
+        until("the node is voted out", || {
             seen.extend(votes.since_last_look().into_iter().filter(|vote| vote.node == node.name()));
             std::future::ready(!seen.is_empty())
         })

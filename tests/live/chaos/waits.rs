@@ -6,7 +6,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::task::JoinHandle;
 
-use super::{HANGS, Round};
+use super::Round;
 use crate::support::{Ran, schema_with, until};
 
 /// What becomes of a run that was paused twice.
@@ -52,10 +52,8 @@ impl Round<'_> {
     }
 
     pub(super) async fn pause(&mut self, then: Then, tool: Pid, ended: &JoinHandle<Ran>) {
-        until("the run has begun, or has ended", HANGS, async || {
-            ended.is_finished() || self.lease_has(tool, "pid").await
-        })
-        .await;
+        until("the run has begun, or has ended", async || ended.is_finished() || self.lease_has(tool, "pid").await)
+            .await;
         let (config, mut asked) = (self.config.to_owned(), false);
         for _ in 0..2 {
             let config = config.clone();
@@ -65,7 +63,7 @@ impl Round<'_> {
         if !asked {
             return self.tell("it ended before it was paused");
         }
-        until("the run waits, or has ended", HANGS, async || ended.is_finished() || self.waits(tool).await).await;
+        until("the run waits, or has ended", async || ended.is_finished() || self.waits(tool).await).await;
         if ended.is_finished() {
             return;
         }
@@ -77,7 +75,7 @@ impl Round<'_> {
             Then::Resumed => self.let_go(tool, ended).await,
             Then::Killed => {
                 let _ = kill(tool, Signal::SIGKILL);
-                until("the tool has ended", HANGS, async || ended.is_finished()).await;
+                until("the tool has ended", async || ended.is_finished()).await;
             }
             Then::Aborted => self.aborted |= self.beside(&["abort", "--yes"]).await == 0,
         }

@@ -11,6 +11,8 @@ use galera_schema::sql::ServerVersion;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
+use crate::support::PATIENCE;
+
 /// What became of the rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -60,11 +62,27 @@ pub struct Experiment {
     pub expected_since_11_8: Option<[Outcome; 2]>,
 }
 
+impl Experiment {
+    pub fn expected_on(&self, version: ServerVersion) -> [Outcome; 2] {
+        self.expected_since_11_8.filter(|_| version >= ServerVersion::new(11, 8, 0)).unwrap_or(self.expected)
+    }
+}
+
+/// The verdict on `ddl` for the tables that `tables` makes, with this `binlog_row_image`.
+pub fn predict(version: ServerVersion, tables: &str, ddl: &str, image: Option<&str>) -> Rolling {
+    let mut profile = ServerProfile::of(version);
+    let mut catalog = Catalog::from_dump(&format!("USE {DATABASE};\n{tables}"), profile.settings.clone());
+    profile.set("binlog_row_image", image.unwrap_or("FULL"));
+    let statement = parse(ddl, profile.settings.dialect);
+    let applied = catalog.apply(&statement, ddl, Some(DATABASE));
+    rolling(&statement, ddl, &applied, &profile)
+}
+
 /// The cluster, and how many tables it has seen.
 pub struct Lab {
     sandbox: Scoped,
     options: Options,
-    profile: ServerProfile,
+    version: ServerVersion,
     tables: u32,
 }
 
@@ -78,8 +96,8 @@ impl Lab {
         let options = Options { server_dir, haproxies: Vec::new(), extra_my_cnf, ..Options::default() };
         let sandbox = Scoped::up("compat", &options).await?;
         let version: String = sandbox.nodes()[0].value("select version()").await?.unwrap_or_default();
-        let profile = ServerProfile::of(version.parse().expect("the server says its version"));
-        Ok(Self { sandbox, options, profile, tables: 0 })
+        let version = version.parse().expect("the server says its version");
+        Ok(Self { sandbox, options, version, tables: 0 })
     }
 
     pub fn nodes(&self) -> &[Node] {
@@ -87,13 +105,7 @@ impl Lab {
     }
 
     pub fn version(&self) -> ServerVersion {
-        self.profile.version
-    }
-
-    /// What an experiment is to show on this server.
-    pub fn expected(&self, experiment: &Experiment) -> [Outcome; 2] {
-        let newer = self.profile.version >= ServerVersion::new(11, 8, 0);
-        experiment.expected_since_11_8.filter(|_| newer).unwrap_or(experiment.expected)
+        self.version
     }
 
     /// A name for the next table, and for its parent.
@@ -123,12 +135,7 @@ impl Lab {
         let ddl = named(alter);
         let create: Row = conn.query_first(format!("SHOW CREATE TABLE {}", named("$t"))).await.unwrap().unwrap();
         let create: String = create.get(1).unwrap();
-        let mut catalog = Catalog::from_dump(&format!("USE {DATABASE};\n{create}"), self.profile.settings.clone());
-        let mut profile = self.profile.clone();
-        profile.set("binlog_row_image", image.unwrap_or("FULL"));
-        let statement = parse(&ddl, profile.settings.dialect);
-        let applied = catalog.apply(&statement, &ddl, Some(DATABASE));
-        Ok(Ok((rolling(&statement, &ddl, &applied, &profile), named)))
+        Ok(Ok((predict(self.version, &create, &ddl, image), named)))
     }
 
     /// Runs one direction of an experiment. `Err` in the answer: it says nothing, for this reason.
@@ -276,7 +283,7 @@ pub async fn roll(node: &Node, sql: &str) -> Result<Result<(), String>, Error> {
     conn.query_drop("SET SESSION wsrep_OSU_method = 'RSU'").await.unwrap();
     let _ = conn.query_drop(format!("USE {DATABASE}")).await;
     let done = conn.query_drop(sql).await.map_err(|error| error.to_string());
-    node.wait_synced(Duration::from_secs(10)).await?;
+    node.wait_synced(PATIENCE).await?;
     Ok(done)
 }
 
@@ -286,7 +293,7 @@ const STATE: &str = "SELECT variable_value FROM information_schema.global_status
 
 /// Whether all nodes have applied everything and still belong together. `false` as soon as one was voted out.
 async fn settled(sandbox: &Sandbox) -> bool {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     let mut calm = 0;
     loop {
         let mut seen = Vec::new();

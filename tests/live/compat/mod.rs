@@ -19,13 +19,38 @@ use galera_schema::ddl::{Flow, Rolling, Verdict};
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 
-use self::lab::{Direction, Experiment, Lab, Outcome};
+use self::lab::{DATABASE, Direction, Experiment, Lab, Outcome, predict};
 use crate::servers;
 use crate::support::{other_server, trial};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![trial("compat::verdicts_hold_on_a_live_cluster", verdicts_hold_on_a_live_cluster)]
+    vec![
+        trial("compat::verdicts_hold_on_a_live_cluster", verdicts_hold_on_a_live_cluster),
+        trial("compat::verdicts_fit_the_recorded_outcomes", verdicts_fit_the_recorded_outcomes),
+    ]
+}
+
+/// Each experiment holds the outcome that real clusters have shown. The verdicts must fit all of them, which needs no server.
+async fn verdicts_fit_the_recorded_outcomes() -> Result<(), String> {
+    let mut wrong = Vec::new();
+    for release in [servers::NEWER, servers::NEXT_SERIES] {
+        let version = release.parse().unwrap();
+        for experiment in types::experiments().iter().chain(&clauses::experiments()) {
+            let named = |sql: &str| sql.replace("$t", &format!("{DATABASE}.t")).replace("$p", &format!("{DATABASE}.p"));
+            let tables = named(&experiment.setup.join(";\n"));
+            let prediction = predict(version, &tables, &named(&experiment.alter), experiment.image);
+            let mut recorded = experiment.expected_on(version).map(Some);
+            match experiment.one_way {
+                Some(Direction::OldToNew) => recorded[1] = None,
+                Some(Direction::NewToOld) => recorded[0] = None,
+                None => {}
+            }
+            judge(experiment, &prediction, recorded, &mut wrong);
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
 }
 
 async fn verdicts_hold_on_a_live_cluster() -> Result<(), Error> {
@@ -33,9 +58,7 @@ async fn verdicts_hold_on_a_live_cluster() -> Result<(), Error> {
     let mut wrong = Vec::new();
     races(&mut lab, &mut wrong).await?;
     experiments(&mut lab, &mut wrong).await?;
-    if !wrong.is_empty() {
-        servers::refuted(lab.version(), &wrong.join("\n"));
-    }
+    assert!(wrong.is_empty(), "MariaDB {}:\n{}", lab.version(), wrong.join("\n"));
     Ok(())
 }
 
@@ -105,7 +128,7 @@ async fn experiments(lab: &mut Lab, wrong: &mut Vec<String>) -> Result<(), Error
         let verdict = prediction.compatibility.verdict;
         eprintln!("{:>5} ms  {}  {verdict:?}  {}", started.elapsed().as_millis(), shown(seen), title(experiment));
         *tally.entry(format!("{verdict:?}, {}", if harmless(seen) { "harmless" } else { "harm" })).or_insert(0) += 1;
-        let expected = lab.expected(experiment);
+        let expected = experiment.expected_on(lab.version());
         let differs = |(expected, seen): (&Outcome, Option<Outcome>)| {
             *expected != Outcome::Chance && seen.is_some_and(|seen| seen != *expected)
         };

@@ -12,14 +12,14 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
 use crate::running::{assert_same_rows, cluster, settings};
-use crate::support::{alone, database};
+use crate::support::{database, trial};
 
 const CLIENTS: u32 = 8;
 /// The rows of each client.
 const ROWS: u32 = 10_000;
 
 pub fn benchmark() -> Trial {
-    alone("long_runs::catch_up::beside_its_estimate", measure)
+    trial("long_runs::catch_up::beside_its_estimate", measure)
 }
 
 async fn measure() -> Result<Completion, Error> {

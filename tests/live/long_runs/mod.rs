@@ -32,7 +32,6 @@ pub fn tests() -> Vec<Trial> {
     ]
 }
 
-const SOON: Duration = Duration::from_secs(120);
 const INDEX: [&str; 5] = ["apply", "--method", "rsu", "-e", "alter table app.t add index ia (a)"];
 
 /// A window that is days away.
@@ -156,7 +155,7 @@ async fn holds_and_window() -> Result<(), Error> {
     let mut run = Run::start(config, &apply);
     run.waits("hold", "statement 1 on n1");
     let told = || std::fs::read_to_string(sandbox.dir().join("told")).unwrap();
-    until("the hold is notified", SOON, async || told().contains("Held before statement 1 on n1")).await;
+    until("the hold is notified", async || told().contains("Held before statement 1 on n1")).await;
     schema_with(config, &["resume"]).expect_code(0);
     run.waits("window", "statement 1 on n1");
     // Nothing is in force before the first window.

@@ -19,12 +19,10 @@ use tempfile::NamedTempFile;
 use tokio::task::JoinHandle;
 
 use super::{config, ran, through};
-use crate::support::{Ran, database, program, shared, trial};
+use crate::support::{Ran, database, measured, program, rows_or, shared, trial};
 
 /// The rows of the table that changes; `SCHEMA_TEST_ROWS` gives another number.
-static ROWS: LazyLock<u64> = LazyLock::new(|| {
-    std::env::var("SCHEMA_TEST_ROWS").map_or(20_000, |rows| rows.parse().expect("SCHEMA_TEST_ROWS is a number"))
-});
+static ROWS: LazyLock<u64> = LazyLock::new(|| rows_or(20_000));
 /// `[policy] max_stall`: the clients' longest wait for a write stays below it. `SCHEMA_TEST_STALL` gives another one, in seconds.
 static MAX_STALL: LazyLock<u64> = LazyLock::new(|| {
     std::env::var("SCHEMA_TEST_STALL").map_or(10, |stall| stall.parse().expect("SCHEMA_TEST_STALL is a number"))
@@ -364,10 +362,7 @@ async fn difference(
         Ok(writes) => writes,
         Err(error) => return Ok(Some(format!("a client's statement failed: {error}\n{}", all.stderr))),
     };
-    eprintln!("    {name}: longest write gap {} ms", writes.gap.as_millis());
-    if writes.gap > Duration::from_secs(*MAX_STALL) {
-        return Ok(Some(format!("clients waited for {:?}: {}", writes.gap, all.stderr)));
-    }
+    measured(&[("write_gap", writes.gap), ("max_stall", Duration::from_secs(*MAX_STALL))]);
     let expected = left(server, 0, &framework.database("direct")).await?;
     for (number, node) in sandbox.nodes().iter().enumerate() {
         let found = left(sandbox, number, &name).await?;

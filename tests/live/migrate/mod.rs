@@ -17,7 +17,7 @@ use std::time::Duration;
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 
-use crate::support::{BINARY, Ran, database, program, schema, shared, trial, until};
+use crate::support::{BINARY, PATIENCE, Ran, database, program, schema, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -210,7 +210,7 @@ async fn a_command_that_was_killed_goes_on() -> Result<(), Error> {
         let keys =
             "select count(*) from information_schema.statistics where table_schema = 'killed' and index_name = 'i'";
         assert_eq!(node.value(keys).await?.as_deref(), Some("1"), "{}", node.name());
-        node.wait_synced(Duration::from_secs(5)).await?;
+        node.wait_synced(PATIENCE).await?;
     }
     // What comes after a command that has come to its end is no repetition.
     let again = client(&sandbox, "killed", "alter table t add b int");
@@ -454,7 +454,7 @@ async fn a_change_of_rows_that_loses_against_clients_goes_on() -> Result<(), Err
         let ran = ran(migrate(&sandbox, &[], &command)).expect_code(code);
         assert_eq!(ran.stderr.contains("ERROR 1062 (23000)"), code == 1, "{}", ran.stderr);
         for node in sandbox.nodes() {
-            until(&format!("{total} on {} after {sql}", node.name()), Duration::from_secs(20), async || {
+            until(&format!("{total} on {} after {sql}", node.name()), async || {
                 node.value("select sum(n) from hot.t").await.is_ok_and(|found| found.as_deref() == Some(total))
             })
             .await;

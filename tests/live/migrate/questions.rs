@@ -65,7 +65,7 @@ async fn a_second_command_answers() -> Result<(), Error> {
     schema(&sandbox, &["answer", "00000000", "--yes"]).expect_code(3);
     schema(&sandbox, &["answer", id, "--yes"]).expect_code(0);
     let asks = async || schema(&sandbox, &["answer"]).stdout.contains("alter table t drop b");
-    crate::support::until("the second question", std::time::Duration::from_secs(30), asks).await;
+    crate::support::until("the second question", asks).await;
     schema(&sandbox, &["answer", id, "--yes"]).expect_code(3);
     schema(&sandbox, &["answer", "--no"]).expect_code(0);
     assert_eq!(child.wait().unwrap().code(), Some(1));

@@ -25,7 +25,7 @@ use libtest_mimic::Trial;
 use self::case::Case;
 use self::judge::{Judge, Outcome};
 use self::recipe::Recipe;
-use crate::support::{block_on, trial};
+use crate::support::{trial, trial_within};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows");
 /// How many migrations are generated among the other live tests.
@@ -34,24 +34,20 @@ const QUICK: u64 = 120;
 const MUST_RUN: usize = 85;
 
 pub fn tests() -> Vec<Trial> {
-    if let Ok(named) = std::env::var("SCHEMA_REFEREE_CASES") {
-        return named.lines().map(|file| of_file(file.into(), true)).collect();
-    }
-    if let Some(count) = number("COUNT") {
-        // It takes longer than `trial` allows.
-        return vec![Trial::test("referee::long_trial", move || block_on(long_trial(count)).map_err(Into::into))];
-    }
     let mut tests = vec![
-        trial("referee::generated_migrations_leave_the_same_rows", quick_trial),
+        trial("referee::first_seeds_leave_the_same_rows", quick_trial),
         trial("referee::planted_differences_are_found", planted::differences_are_found),
+        trial_within("referee::script::generated", Duration::MAX, || long_trial(number("COUNT").unwrap_or(3000))),
     ];
+    let named = std::env::var("SCHEMA_REFEREE_CASES").unwrap_or_default();
+    tests.extend(named.lines().map(|file| of_file(file.into(), true)));
     tests.extend(files(Path::new(FIXTURES), "sql").into_iter().map(|file| of_file(file, false)));
     tests
 }
 
 fn of_file(file: PathBuf, loud: bool) -> Trial {
     let name = file.file_stem().unwrap().to_string_lossy().replace('-', "_");
-    trial(&format!("referee::case::{name}"), move || async move {
+    trial(&format!("referee::{}::{name}", if loud { "script::named" } else { "case" }), move || async move {
         let case = Case::parse(&std::fs::read_to_string(&file).unwrap())?;
         let expected: &[Outcome] = match case.get("expect") {
             Some("run") => &[Outcome::Run],

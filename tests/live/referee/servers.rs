@@ -91,7 +91,7 @@ pub async fn without_galera() -> Scoped {
     let text = std::fs::read_to_string(node.my_cnf()).unwrap();
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("wsrep_")).collect();
     std::fs::write(node.my_cnf(), lines.join("\n") + "\n").unwrap();
-    let answers = until("the plain server answers", Duration::from_secs(80), || async {
+    let answers = until("the plain server answers", || async {
         node.value("SELECT @@wsrep_provider").await.is_ok_and(|provider| provider.as_deref() == Some("none"))
     });
     // `start` waits for Synced, which such a server never is.

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Node, Sandbox};
 use mysql_async::prelude::Queryable;
@@ -190,7 +189,7 @@ async fn run_beside_clients(node: &Node, status: impl FnOnce()) {
         busy.disconnect().await.unwrap();
     });
     let shown = format!("select id from information_schema.processlist where id = {thread} and state = 'User sleep'");
-    until("the statement runs", Duration::from_secs(60), async || node.value(&shown).await.unwrap().is_some()).await;
+    until("the statement runs", async || node.value(&shown).await.unwrap().is_some()).await;
     status();
     node.execute(&format!("kill query {thread}")).await.unwrap();
     sleeping.await.unwrap();

@@ -68,14 +68,14 @@ async fn killed_half_way(sandbox: &Sandbox, case: &Case) {
     if case.name == "rows" {
         // A chunk is no event.
         let run = Running::start(&config, &arguments);
-        until("a chunk has committed", Duration::from_secs(60), is_half_way).await;
+        until("a chunk has committed", is_half_way).await;
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
     } else {
         kill_when(Running::in_step(&config, &arguments), is_half_way).await;
     }
     let is_quiet = async || sandbox.nodes()[0].value(ITS_SESSIONS).await.unwrap().is_none();
-    until("its statements have ended", Duration::from_secs(60), is_quiet).await;
+    until("its statements have ended", is_quiet).await;
 }
 
 /// Lets a run go on event by event, and kills it where the condition holds.

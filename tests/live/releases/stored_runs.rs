@@ -1,7 +1,6 @@
 //! Journals and kept objects of earlier releases are read, resumed, aborted and restored.
 
 use std::process::Command;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 use serde_json::Value;
@@ -10,7 +9,7 @@ use super::cases::{Case, assert_like_plain, checksum, set_up};
 use super::cluster_state::{Placeholders, load};
 use super::{Release, interface};
 use crate::servers;
-use crate::support::{Ran, Shared, schema, schema_with, shared, until};
+use crate::support::{PATIENCE, Ran, Shared, schema, schema_with, shared, until};
 use crate::upgrade::{Site, new, old};
 
 /// The rows of the tables that were dropped and kept.
@@ -113,9 +112,9 @@ pub async fn upgrade(release: Release) -> Result<(), Error> {
     on_n1("install", new());
     on_n1("start", "");
     let state = async || sandbox.nodes()[0].status("wsrep_local_state_comment").await.ok().flatten();
-    until("n1 is Synced", Duration::from_secs(120), async || state().await.as_deref() == Some("Synced")).await;
+    until("n1 is Synced", async || state().await.as_deref() == Some("Synced")).await;
     on_n1("tables", "");
-    sandbox.haproxy().unwrap().wait_up(sandbox.nodes(), Duration::from_secs(20)).await?;
+    sandbox.haproxy().unwrap().wait_up(sandbox.nodes(), PATIENCE).await?;
     load(sandbox, &names_of_an_upgrade(sandbox).await, release, "stopped/upgrade").await;
     interface::assert_all_among(&interface::fields_of_an_upgrade(sandbox), release, "upgrade-fields.txt");
     site.assert_all_on(new()).await;

@@ -1,7 +1,6 @@
 //! Servers without Galera that live on a node's binary log: a restore from dump and log, and replicas.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Node, Sandbox, Scoped};
 use mysql_async::Row;
@@ -94,7 +93,7 @@ impl Copy {
     pub async fn catch_up(&self, source: &Node) {
         source.execute("UPDATE app.accounts SET balance = balance + 1 WHERE client = 0").await.unwrap();
         let position = source.value("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
-        until("the replica has caught up", Duration::from_secs(120), async || {
+        until("the replica has caught up", async || {
             let mut conn = self.node().connect().await.unwrap();
             let status: Row = conn.query_first("SHOW SLAVE STATUS").await.unwrap().unwrap();
             conn.disconnect().await.unwrap();

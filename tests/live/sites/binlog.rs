@@ -1,7 +1,6 @@
 //! Every node's binary log holds each change once, under the same GTID: restores and replicas end as the cluster does.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Sandbox, Shape};
 use libtest_mimic::Trial;
@@ -11,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use super::backup::{Copy, dump, dump_as_it_is};
 use super::methods::{CHANGES, Terms, ends_well, load, tables};
 use super::{Outcome, WIDER, config, killed_after_the_first_node, says, schema, site};
-use crate::support::trial;
+use crate::support::{PATIENCE, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -113,7 +112,7 @@ async fn stopped_rolls() -> Outcome {
     std::fs::remove_file(nodes[0].data_dir().join("grastate.dat"))?;
     nodes[0].start().await?;
     for donor in &nodes[1..] {
-        donor.wait_synced(Duration::from_secs(60)).await?;
+        donor.wait_synced(PATIENCE).await?;
     }
     says(&schema(&config(&sandbox, ""), &["resume", "--yes"]).await.expect_code(0), "Done");
     assert_one_gtid_state(&sandbox, "after a state transfer").await;

@@ -92,7 +92,7 @@ pub async fn load(sandbox: &Sandbox) -> Workload {
 pub async fn more_writes(workload: &Workload) {
     let from = workload.now();
     let writes = async || workload.figures(Window { from, to: workload.now() }).writes >= 10;
-    until("the application writes", Duration::from_secs(60), writes).await;
+    until("the application writes", writes).await;
 }
 
 impl Change {

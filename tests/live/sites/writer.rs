@@ -10,13 +10,13 @@ use mysql_async::prelude::Queryable;
 use super::clients::{Pool, Transaction, agent};
 use super::methods::{ends_well, tables};
 use super::{Outcome, config, events, says, schema, site};
-use crate::support::{alone, trial};
+use crate::support::trial;
 
 const ROLL: [&str; 6] = ["apply", "--yes", "--method", "rsu", "-e", "CREATE INDEX placed ON app.orders (placed)"];
 
 pub fn tests() -> Vec<Trial> {
     vec![
-        alone("sites::a_pool_moves_twice_and_ends_on_the_writer", a_pool_moves_twice),
+        trial("sites::a_pool_moves_twice_and_ends_on_the_writer", a_pool_moves_twice),
         trial("sites::a_pool_that_stays_is_seen_first_and_resume_takes_the_new_policy", a_pool_that_stays),
         trial("sites::clients_past_the_balancer_are_named_by_the_plan", past_the_balancer),
     ]

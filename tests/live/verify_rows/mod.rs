@@ -7,7 +7,6 @@ mod planted;
 mod runs;
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 use hot::{HOT_ROW, Hot};
@@ -221,10 +220,7 @@ async fn checkpoint() -> Result<(), Error> {
     let child = command.spawn().unwrap();
     let waiting =
         "select id from information_schema.processlist where state like 'Waiting for table%' and info like '%SQL_NO%'";
-    until("it waits for the second table", Duration::from_secs(60), async || {
-        node.value(waiting).await.unwrap().is_some()
-    })
-    .await;
+    until("it waits for the second table", async || node.value(waiting).await.unwrap().is_some()).await;
     kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
     says(&Ran::from(child.wait_with_output().unwrap()).expect_code(4).stdout, "1 table: The comparison stopped");
     holder.disconnect().await.unwrap();

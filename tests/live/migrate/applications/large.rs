@@ -55,8 +55,9 @@ pub fn tests() -> Vec<Trial> {
     let wanted = std::env::var_os("SCHEMA_LARGE_APPLICATIONS").is_some();
     let test = |application: Application| {
         trial(&format!("migrate::applications::large::{}", application.name), move || upgrades(application))
+            .with_ignored_flag(!wanted)
     };
-    ALL.into_iter().filter(|_| wanted).map(test).collect()
+    ALL.into_iter().map(test).collect()
 }
 
 impl Application {

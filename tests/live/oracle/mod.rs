@@ -3,11 +3,11 @@
 //!
 //! - `SCHEMA_ORACLE_CASES`: how many combinations (default 800 for each server).
 //! - `SCHEMA_ORACLE_SEED`: the seed (default 1).
-//! - `SCHEMA_ORACLE_SERVERS`: prefixes of servers made by `tests/fetch-servers`, separated by `:`, besides the system's.
-//! - `SCHEMA_ORACLE_RECORD`: a file to which observations are appended, one JSON object a line.
-//! - `SCHEMA_ORACLE_REPLAY`: a file of such observations, which are judged again without any server.
 //! - `SCHEMA_ORACLE_EXAMPLES`: how many mismatches of a kind are shown in full (default 3).
-//! - `SCHEMA_ORACLE_SUITES`: a prefix with MariaDB's own test suites, which are replayed then.
+//! - `SCHEMA_ORACLE_SUITES`: a prefix with MariaDB's own test suites, for `oracle::suites_are_predicted`.
+//!
+//! A wrong prediction fails the test on every release, also on one that is newer than the rules. What the pinned releases have
+//! answered is recorded in `fixtures/oracle`, and is judged without a server.
 
 mod clauses;
 mod generate;
@@ -15,20 +15,63 @@ mod judge;
 mod mtr;
 mod observe;
 mod played;
+mod recorded;
 mod refusals;
 mod server;
 mod written;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use generate::Case;
+use libtest_mimic::{Completion, Trial};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use observe::Observation;
 use server::Server;
 
 use crate::servers;
+use crate::support::{other_server, trial};
+
+pub fn tests() -> Vec<Trial> {
+    let next_series = || servers::fetched(servers::NEXT_SERIES).map(Some);
+    let mut tests = recorded::tests();
+    tests.extend(on_server("system", || Some(other_server())));
+    tests.extend(on_server("next_series", next_series));
+    tests.extend(on_server("newest_servers::10_11", || newest("10.11").map(Some)));
+    tests.extend(on_server("newest_servers::11_8", || newest("11.8").map(Some)));
+    let has_suites = setting("SCHEMA_ORACLE_SUITES").is_some();
+    tests.push(trial("oracle::suites_are_predicted", suites_are_predicted).with_ignored_flag(!has_suites));
+    tests
+}
+
+/// The folder with a server's programs; `None` for the system's server.
+type Prefix = Option<PathBuf>;
+
+/// The tests of one server. They are ignored where `find` finds none.
+fn on_server(name: &str, find: fn() -> Option<Prefix>) -> [Trial; 4] {
+    fn test<R>(name: String, find: fn() -> Option<Prefix>, body: fn(Prefix) -> R) -> Trial
+    where
+        R: Future<Output = Result<(), String>> + 'static,
+    {
+        trial(&name, move || async move {
+            let Some(prefix) = find() else { return Ok(Completion::ignored_with("the release cannot be had")) };
+            body(prefix).await.map(|()| Completion::Completed)
+        })
+    }
+    let name = |test: &str| format!("oracle::{name}::{test}");
+    [
+        test(name("plans_are_never_cheaper"), find, played::plans_are_never_cheaper_than_the_server),
+        test(name("generated_cases_are_predicted"), find, generated_cases_are_predicted),
+        test(name("written_cases_are_predicted"), find, written_cases_are_predicted),
+        test(name("refusals_are_as_recorded"), find, refusals::refusals_are_those_of_the_server),
+    ]
+}
+
+/// The newest release of a series in Debian's archive, unless the other tests have that one already.
+fn newest(series: &str) -> Option<PathBuf> {
+    let held = servers::held(series).unwrap();
+    servers::fetched(held.first().filter(|newest| ![servers::NEWER, servers::NEXT_SERIES].contains(&newest.as_str()))?)
+}
 
 fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
@@ -36,35 +79,6 @@ fn setting(name: &str) -> Option<String> {
 
 fn number(name: &str, default: u64) -> u64 {
     setting(name).and_then(|value| value.parse().ok()).unwrap_or(default)
-}
-
-/// The system's server, and those of `SCHEMA_ORACLE_SERVERS`; without that variable, the newest of Debian 13.
-fn servers() -> Vec<Option<PathBuf>> {
-    let mut all = vec![None];
-    match setting("SCHEMA_ORACLE_SERVERS") {
-        Some(more) => all.extend(more.split(':').map(|path| Some(PathBuf::from(path)))),
-        None => match debian_13() {
-            Ok(folder) => all.push(Some(folder)),
-            Err(why) => servers::note(&format!("MariaDB 11.8 was not asked what its DDL does: {why}")),
-        },
-    }
-    if setting("SCHEMA_ORACLE_SKIP_SYSTEM").is_some() {
-        all.remove(0);
-    }
-    all
-}
-
-fn debian_13() -> Result<PathBuf, String> {
-    let releases = servers::held("11.8")?;
-    servers::fetched(releases.first().ok_or("the archive holds none")?)
-}
-
-fn record(observations: &[Observation]) {
-    let Some(path) = setting("SCHEMA_ORACLE_RECORD") else { return };
-    let mut file = std::fs::OpenOptions::new().create(true).append(true).open(path).unwrap();
-    for observation in observations {
-        writeln!(file, "{}", serde_json::to_string(observation).unwrap()).unwrap();
-    }
 }
 
 /// One session's share of the generated cases.
@@ -171,24 +185,12 @@ async fn guarded(
     }
 }
 
-#[test]
-fn generated_cases_are_predicted() {
-    if setting("SCHEMA_ORACLE_REPLAY").is_some() {
-        return;
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        for prefix in servers() {
-            let (seed, cases) = (number("SCHEMA_ORACLE_SEED", 1), number("SCHEMA_ORACLE_CASES", 800));
-            let (observations, refused) = generated(prefix.as_deref(), seed, cases).await;
-            let version = observations.first().map_or("no server", |one| &one.version);
-            record(&observations);
-            check(version, &observations);
-            if !refused.is_empty() {
-                complain(version, &format!("The server refuses what would be sent:\n{}", refused.join("\n")));
-            }
-        }
-    });
+async fn generated_cases_are_predicted(prefix: Prefix) -> Result<(), String> {
+    let (seed, cases) = (number("SCHEMA_ORACLE_SEED", 1), number("SCHEMA_ORACLE_CASES", 800));
+    let (observations, refused) = generated(prefix.as_deref(), seed, cases).await;
+    check(&observations);
+    assert!(refused.is_empty(), "The server refuses what would be sent:\n{}", refused.join("\n"));
+    Ok(())
 }
 
 /// The cases that were written by hand, each on a table of its own.
@@ -210,70 +212,25 @@ async fn written(prefix: Option<&Path>) -> Vec<Observation> {
     seen
 }
 
-#[test]
-fn written_cases_are_predicted() {
-    if setting("SCHEMA_ORACLE_REPLAY").is_some() {
-        return;
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        for prefix in servers() {
-            let observations = written(prefix.as_deref()).await;
-            record(&observations);
-            let version = observations.first().map_or("no server", |one| &one.version);
-            check(&format!("written cases, {version}"), &observations);
-        }
-    });
+async fn written_cases_are_predicted(prefix: Prefix) -> Result<(), String> {
+    check(&written(prefix.as_deref()).await);
+    Ok(())
 }
 
-#[test]
-fn recorded_observations_are_predicted() {
-    let Some(path) = setting("SCHEMA_ORACLE_REPLAY") else { return };
-    for path in path.split(':') {
-        let text = std::fs::read_to_string(path).unwrap();
-        let observations: Vec<Observation> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        for version in ["10.", "11."] {
-            let some: Vec<Observation> =
-                observations.iter().filter(|o| o.version.starts_with(version)).cloned().collect();
-            if !some.is_empty() {
-                check(&format!("{path} {version}"), &some);
-            }
-        }
-    }
+async fn suites_are_predicted() -> Result<(), String> {
+    let suites = setting("SCHEMA_ORACLE_SUITES").ok_or("SCHEMA_ORACLE_SUITES is not set")?;
+    check(&mtr::replay(other_server().as_deref(), Path::new(&suites)).await);
+    Ok(())
 }
 
-/// Holds observations of one server against predictions.
-fn check(name: &str, observations: &[Observation]) {
+/// Holds the observations of one server against the predictions.
+fn check(observations: &[Observation]) {
+    let version = &observations.first().expect("the server has run a statement").version;
     let mut score = judge::Score::default();
     for observation in observations {
         score.add(observation);
     }
-    let report = score.report(name, usize::try_from(number("SCHEMA_ORACLE_EXAMPLES", 3)).unwrap_or(3));
-    match observations.first() {
-        Some(one) if !score.verdict() => {
-            complain(&one.version, &format!("Predictions miss what is promised.\n{report}"))
-        }
-        _ => eprintln!("{report}"),
-    }
-}
-
-fn complain(version: &str, text: &str) {
-    if setting("SCHEMA_ORACLE_REPORT_ONLY").is_some() {
-        eprintln!("{text}");
-    } else {
-        servers::refuted(version.parse().unwrap(), text);
-    }
-}
-
-#[test]
-fn suites_are_predicted() {
-    let Some(suites) = setting("SCHEMA_ORACLE_SUITES") else { return };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        for prefix in servers() {
-            let observations = mtr::replay(prefix.as_deref(), Path::new(&suites)).await;
-            record(&observations);
-            check("test suites", &observations);
-        }
-    });
+    let report = score.report(version, usize::try_from(number("SCHEMA_ORACLE_EXAMPLES", 3)).unwrap_or(3));
+    assert!(score.verdict(), "Predictions miss what is promised.\n{report}");
+    eprintln!("{}", report.lines().next().unwrap());
 }

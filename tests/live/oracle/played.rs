@@ -17,7 +17,7 @@ use mysql_async::prelude::Queryable;
 use super::generate::{self, Case, Dice};
 use super::observe::{self, variables};
 use super::server::Server;
-use super::{complain, fresh, number, servers, setting, written};
+use super::{Prefix, fresh, number, written};
 
 /// Plays a statement on the tables as they are, in a session with these settings.
 async fn planned(
@@ -175,12 +175,7 @@ async fn all_wrong(prefix: Option<&Path>, cases: Vec<Case>) -> Vec<String> {
     found
 }
 
-#[test]
-fn plans_are_never_cheaper_than_the_server() {
-    if setting("SCHEMA_ORACLE_REPLAY").is_some() {
-        return;
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+pub(super) async fn plans_are_never_cheaper_than_the_server(prefix: Prefix) -> Result<(), String> {
     let written = written::WRITTEN.iter().flat_map(|one| {
         let setup: Vec<String> = one.setup.iter().map(|sql| (*sql).to_owned()).collect();
         one.statements.iter().map(move |sql| Case { setup: setup.clone(), statement: (*sql).to_owned() })
@@ -189,11 +184,7 @@ fn plans_are_never_cheaper_than_the_server() {
     let count = usize::try_from(number("SCHEMA_ORACLE_CASES", 800) / 4).unwrap();
     let generated = std::iter::repeat_with(|| generate::case(&mut dice)).take(count);
     let cases: Vec<Case> = written.chain(old_formats()).chain(generated).collect();
-    for prefix in servers() {
-        let found = runtime.block_on(all_wrong(prefix.as_deref(), cases.clone()));
-        if let Some(first) = found.first() {
-            let version = first.split(' ').next().unwrap_or_default();
-            complain(version, &format!("{} plans are wrong.\n{}", found.len(), found.join("\n")));
-        }
-    }
+    let found = all_wrong(prefix.as_deref(), cases).await;
+    assert!(found.is_empty(), "{} plans are wrong.\n{}", found.len(), found.join("\n"));
+    Ok(())
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use mysql_async::prelude::Queryable;
 
-use super::{Server, fresh, servers};
-use crate::refusals::{Section, sections};
+use super::{Prefix, Server, fresh};
+use crate::refusal_fixtures::{Section, sections};
 
 /// The statements whose answer is not the one that the fixture has, with the server's.
 async fn wrong(prefix: Option<&Path>, sections: &[Section]) -> Vec<String> {
@@ -33,13 +33,8 @@ async fn wrong(prefix: Option<&Path>, sections: &[Section]) -> Vec<String> {
     wrong
 }
 
-#[test]
-fn refusals_are_those_of_servers() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let sections = sections();
-    let mut all = Vec::new();
-    for prefix in servers() {
-        all.extend(runtime.block_on(wrong(prefix.as_deref(), &sections)));
-    }
-    assert!(all.is_empty(), "{}", all.join("\n"));
+pub(super) async fn refusals_are_those_of_the_server(prefix: Prefix) -> Result<(), String> {
+    let wrong = wrong(prefix.as_deref(), &sections()).await;
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
 }

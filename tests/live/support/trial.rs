@@ -1,0 +1,89 @@
+//! Runs one test: on a runtime of its own, with a time limit, and with its clusters checked afterwards.
+
+use std::fmt::Debug;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use libtest_mimic::{Completion, Failed, Trial};
+
+use super::pool;
+
+/// A cluster that hangs must not hold up the tests after it.
+const LONGEST: Duration = Duration::from_secs(20 * 60);
+
+/// What a test's body returns: nothing, or that it could not run on this machine.
+pub trait Ended {
+    fn completion(self) -> Completion;
+}
+
+impl Ended for () {
+    fn completion(self) -> Completion {
+        Completion::Completed
+    }
+}
+
+impl Ended for Completion {
+    fn completion(self) -> Completion {
+        self
+    }
+}
+
+/// A test whose body is asynchronous. It fails when the body panics or returns an error, or leaves a shared cluster changed.
+pub fn trial<F, R, T, E>(name: &str, body: F) -> Trial
+where
+    F: FnOnce() -> R + Send + 'static,
+    R: Future<Output = Result<T, E>>,
+    T: Ended,
+    E: Debug,
+{
+    trial_within(name, LONGEST, body)
+}
+
+/// A test that may take up to `limit`.
+pub fn trial_within<F, R, T, E>(name: &str, limit: Duration, body: F) -> Trial
+where
+    F: FnOnce() -> R + Send + 'static,
+    R: Future<Output = Result<T, E>>,
+    T: Ended,
+    E: Debug,
+{
+    let timed = name.to_owned();
+    Trial::ignorable_test(name, move || {
+        let _stopwatch = Stopwatch { test: timed, started: Instant::now() };
+        let clusters = pool::UsedClusters;
+        block_on(async {
+            let ended = tokio::time::timeout(limit, body()).await;
+            let ended = ended.map_err(|_| format!("The test has not ended after {} s.", limit.as_secs()))?;
+            let completion = ended.map_err(|error| format!("{error:?}"))?.completion();
+            clusters.hand_on().await?;
+            Ok::<_, Failed>(completion)
+        })
+    })
+}
+
+/// Runs a future to its end on a runtime of its own.
+pub fn block_on<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(work)
+}
+
+/// The file that gets a line for each test: its seconds, a tab, its name.
+pub fn times_file() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("test-times.tsv")
+}
+
+/// Writes down how long a test took, also one that panics.
+struct Stopwatch {
+    test: String,
+    started: Instant,
+}
+
+impl Drop for Stopwatch {
+    fn drop(&mut self) {
+        let line = format!("{:.1}\t{}\n", self.started.elapsed().as_secs_f64(), self.test);
+        let file = std::fs::File::options().create(true).append(true).open(times_file());
+        if let Err(error) = file.and_then(|mut file| file.write_all(line.as_bytes())) {
+            eprintln!("{}: {error}", times_file().display());
+        }
+    }
+}
