@@ -52,6 +52,7 @@ impl Plan {
                 format!("-- {}: the text is not kept, because it may hold a secret", statement.effect.kind);
             statement.execute.clear();
             statement.effect.operations.clear();
+            statement.split = None;
             statement.alternatives.iter_mut().chain(&mut statement.reasons).for_each(|Reason { text, .. }| hide(text));
             for destroyed in &mut statement.destroys {
                 destroyed.loss.keep = None;
@@ -97,5 +98,24 @@ fn replayed(watches: &mut [Watch]) -> impl Iterator<Item = &mut String> {
 fn hide(text: &mut String) {
     if let Cow::Owned(hidden) = without_secrets(text) {
         *text = hidden;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::ddl::ServerProfile;
+    use crate::ddl::model::Catalog;
+    use crate::plan::analyze::texts::analyzed;
+    use crate::plan::{Policy, Situation, build};
+
+    #[test]
+    fn the_parts_of_a_proposed_split_bring_no_secret_into_the_journal() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let mut catalog = Catalog::from_dump("USE d; CREATE TABLE t (id INT PRIMARY KEY)", profile.settings.clone());
+        let sql = "ALTER TABLE t ADD n INT, ADD KEY (n), CONNECTION = 'mysql://app:hunter2@host/d/t'";
+        let analyses = analyzed(sql, "d", &mut catalog, &profile);
+        let plan = build(analyses, &Situation::new("10.11.19", &Policy::default(), "galera_schema"));
+        assert!(plan.statements[0].split.is_some());
+        assert!(!serde_json::to_string(&plan.kept()).unwrap().contains("hunter2"));
     }
 }

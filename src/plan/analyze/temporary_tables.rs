@@ -57,7 +57,10 @@ pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
     }
     if let Some(last) = analyses.last().filter(|_| !there.is_empty()) {
         let left: Vec<String> = there.iter().map(TableName::quoted).collect();
-        let texts = found.entry(last.part_of.written).or_insert_with(|| vec![last.source.sql.clone()]);
+        // The last statement may have been replaced by several already, and all of them must stay.
+        let parts = analyses.iter().filter(|analysis| analysis.part_of.written == last.part_of.written);
+        let texts =
+            found.entry(last.part_of.written).or_insert_with(|| parts.map(|part| part.source.sql.clone()).collect());
         texts.push(format!("DROP TABLE IF EXISTS {}", left.join(", ")));
     }
     found
@@ -69,4 +72,24 @@ fn lasting<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, 
     let mut places: Vec<(Span, &str)> = word.map(|word| (word.span, "")).into_iter().chain(places).collect();
     places.sort_by_key(|(span, _)| span.start);
     spliced(sql, places.into_iter().map(|(span, new)| (span.range(), new))).replacen("  ", " ", 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::ServerProfile;
+    use crate::migration::{Direction, Text};
+    use crate::plan::Analyzer;
+
+    #[test]
+    fn the_final_drop_follows_every_part_of_the_last_statement() {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let before =
+            Catalog::from_dump("USE d; CREATE TABLE a (n INT); CREATE TABLE b (n INT)", profile.settings.clone());
+        let texts = [Text::new("-e", "CREATE TEMPORARY TABLE tmp (n INT); DROP TABLE a, b")];
+        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let parts = Replacements::from([(2, vec!["DROP TABLE a".to_owned(), "DROP TABLE b".to_owned()])]);
+        let analyses = analyzer.analyze(&mut before.clone(), &parts).unwrap().statements;
+        assert_eq!(instead(&analyses, &before)[&2], ["DROP TABLE a", "DROP TABLE b", "DROP TABLE IF EXISTS `d`.`tmp`"]);
+    }
 }
