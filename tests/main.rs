@@ -17,6 +17,7 @@ mod balancer;
 #[allow(dead_code, reason = "the live tests use the rest")]
 mod deadline;
 mod files;
+mod frameworks;
 mod grammar;
 mod hostile;
 mod lint;

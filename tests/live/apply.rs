@@ -61,7 +61,7 @@ async fn toi_metadata_only() -> Result<(), Error> {
 
 async fn rsu_roll_under_load() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let profile = Profile { database: "ap_load".into(), rows: rows_or(5_000), ..Profile::default() };
+    let profile = Profile { database: "ap_load".into(), rows: rows_or(5_000), clients: 4, ..Profile::default() };
     prepare(&sandbox, &profile.database, profile.clients).await?;
     fill(&sandbox, &profile.database, profile.rows, |_| ()).await?;
     let workload = Workload::start(sandbox.app_opts()?, profile).unwrap();

@@ -14,7 +14,7 @@ async fn applies_draws_and_leaves_nothing() -> Result<(), Error> {
     let mut command = program();
     let folder = tempfile::tempdir().unwrap();
     let report = folder.path().join("demo.html");
-    command.args(["demo", "--quiet", "--rows", "400000", "--report"]).arg(&report).stdout(std::process::Stdio::piped());
+    command.args(["demo", "--quiet", "--rows", "50000", "--report"]).arg(&report).stdout(std::process::Stdio::piped());
     let child = command.spawn().unwrap();
     let name = format!("demo-{}", child.id());
     let ran: Ran = child.wait_with_output().unwrap().into();

@@ -51,12 +51,14 @@ pub struct Scene<'a> {
     started: Instant,
 }
 
+/// The index on so many rows does not fit the sort buffer, so the server writes sort files.
+const ROWS: u64 = 30_000;
 const SQL: &str = "alter table fault.orders add index by_fault (note, placed)";
 
 impl<'a> Scene<'a> {
-    pub async fn set(sandbox: &'a Sandbox, rows: u64) -> Result<Self, Error> {
+    pub async fn set(sandbox: &'a Sandbox) -> Result<Self, Error> {
         let pace = Duration::from_millis(50);
-        let profile = Profile { database: "fault".into(), rows, clients: 6, pace, ..Profile::default() };
+        let profile = Profile { database: "fault".into(), rows: ROWS, clients: 4, pace, ..Profile::default() };
         sandbox.nodes()[0].execute("drop database if exists fault").await?;
         prepare(sandbox, &profile.database, profile.clients).await?;
         fill(sandbox, &profile.database, profile.rows, |_| ()).await?;
@@ -158,7 +160,7 @@ async fn away(sandbox: &Sandbox) -> Node {
 
 async fn the_node_under_ddl_is_killed() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 200_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, node) = scene.held_under_ddl().await;
     node.kill().await?;
     run.let_go();
@@ -196,7 +198,7 @@ async fn start_again(node: &Node) -> Result<(), Error> {
 
 async fn another_node_is_killed() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 200_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
@@ -208,7 +210,7 @@ async fn another_node_is_killed() -> Result<(), Error> {
 /// The run ends without a node that nobody starts again. What it says then is what is done here.
 async fn a_node_is_gone_for_good() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 50_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
@@ -224,7 +226,7 @@ async fn a_node_is_gone_for_good() -> Result<(), Error> {
 
 async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
     let mut sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 5_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
@@ -244,7 +246,7 @@ async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
 /// The run is asked to stop while a node is down that it has nothing to do with: its own node comes home all the same.
 async fn stopped_while_another_node_is_down() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 100_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
     other.kill().await?;
@@ -259,7 +261,7 @@ async fn stopped_while_another_node_is_down() -> Result<(), Error> {
 
 async fn a_full_state_transfer_during_the_roll() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 50_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, first) = scene.under_ddl().await;
     let run = after(run, "drain_started", 1).await;
     first.stop().await?;
@@ -270,7 +272,7 @@ async fn a_full_state_transfer_during_the_roll() -> Result<(), Error> {
 
 async fn the_balancer_is_gone() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 100_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let run = after(scene.apply(), "ddl_started", 1).await;
     let haproxy = sandbox.haproxy().unwrap();
     haproxy.stop().await?;
@@ -335,7 +337,7 @@ async fn pass(mut from: tokio::net::tcp::OwnedReadHalf, mut to: tokio::net::tcp:
 
 async fn the_network_is_cut_and_slow() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 200_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let mut toml = std::fs::read_to_string(scene.config.path()).unwrap();
     let mut lines = Vec::new();
     for node in sandbox.nodes() {
@@ -363,7 +365,7 @@ async fn the_disk_is_full_on_one_node() -> Result<Completion, Error> {
     let sandbox = cluster().await;
     // The sort files of an index build go to the node's folder for temporary files. So do large transactions on their way
     // into the binary log: the table is filled first.
-    let scene = Scene::set(&sandbox, 200_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let full = sandbox.nodes()[1].tmp_dir();
     let mount = |arguments: &[&str]| {
         std::process::Command::new(arguments[0]).args(&arguments[1..]).arg(&full).status().unwrap().success()
@@ -397,7 +399,7 @@ impl Scene<'_> {
 
 async fn a_second_tool_and_a_person() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 50_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let run = after(scene.apply(), "admitted", 1).await;
     // A run that stands still does not renew its lease.
     run.let_go();
@@ -419,7 +421,7 @@ async fn a_second_tool_and_a_person() -> Result<(), Error> {
 
 async fn the_holder_is_frozen_and_woken() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 50_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let run = after(scene.apply(), "ddl_started", 1).await;
     run.signal(Signal::SIGSTOP);
     let resumed = resume(scene.config.path()).await;

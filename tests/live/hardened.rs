@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Trial> {
 /// The node stays Donor and not ready when its statement ends without the others, unless it is made to join again.
 async fn quorum_is_lost_while_the_ddl_ends() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 100_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.under_ddl().await;
     let others = || sandbox.nodes().iter().filter(|node| node.name() != under.name());
     others().try_for_each(|node| node.pause())?;
@@ -38,7 +38,7 @@ async fn quorum_is_lost_while_the_ddl_ends() -> Result<(), Error> {
 /// Galera expels it while it is drained; it must not serve before it is back.
 async fn a_node_that_was_cut_off_gets_no_clients() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 100_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.under_ddl().await;
     under.execute("set global wsrep_provider_options = 'gmcast.isolate=1'").await?;
     tokio::time::sleep(Duration::from_secs(9)).await;
@@ -51,7 +51,7 @@ async fn a_node_that_was_cut_off_gets_no_clients() -> Result<(), Error> {
 /// The journal goes through another node, so that the one that is out of rotation comes back.
 async fn the_journals_node_is_frozen() -> Result<(), Error> {
     let sandbox = cluster().await;
-    let scene = Scene::set(&sandbox, 50_000).await?;
+    let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.under_ddl().await;
     // It uses the first node that stays.
     let frozen = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();

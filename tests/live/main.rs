@@ -45,6 +45,7 @@ mod mcp;
 mod migrate;
 mod new_column;
 mod oracle;
+mod pinned;
 mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]

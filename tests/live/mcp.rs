@@ -2,12 +2,13 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
+use crate::pinned::{MCP_CLIENT, python};
 use crate::support::{BINARY, Ran, database, program, shared, trial};
 
 /// The tests of this area.
@@ -18,27 +19,16 @@ pub fn tests() -> Vec<Trial> {
     ]
 }
 
-/// The release of the client on PyPI, by which this test was written.
-const CLIENT: &str = "mcp==2.3.0";
-
 async fn a_client_of_the_protocols_makers() -> Result<(), Error> {
-    let folder = tempfile::tempdir().unwrap();
-    let environment = folder.path().join("venv");
-    run(Command::new("/usr/bin/python3").args(["-m", "venv"]).arg(&environment));
-    run(Command::new(environment.join("bin/pip")).args(["install", "--quiet", "--disable-pip-version-check", CLIENT]));
+    let mut client = python(&MCP_CLIENT);
     let sandbox = shared().await;
     database(&sandbox, "app").await;
     sandbox.nodes()[0].execute("create table app.t (id int primary key)").await?;
     sandbox.nodes()[0].execute("create view app.v as select id from app.t").await?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/mcp_client.py");
-    let python = environment.join("bin/python");
-    let said = run(Command::new(python).arg(script).arg(BINARY).arg(sandbox.schema_toml()));
+    let said = Ran::from(client.arg(script).arg(BINARY).arg(sandbox.schema_toml()).output().unwrap()).expect_code(0);
     assert!(said.stdout.contains("all answered"), "{}", said.stdout);
     Ok(())
-}
-
-fn run(command: &mut Command) -> Ran {
-    Ran::from(command.output().unwrap()).expect_code(0)
 }
 
 /// What no client of good manners sends. Needs no cluster.

@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use crate::class::classes;
-use crate::support::{Ran, database, program, schema, schema_with, shared, trial, until};
+use crate::support::{Ran, caught_up, database, program, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -276,16 +276,21 @@ async fn every_class_has_a_way_as_it_is_written() -> Result<(), Error> {
     run("CREATE TABLE small (id INT PRIMARY KEY, a INT)").await;
     let folder = tempfile::tempdir().unwrap();
     let strict = with_max_stall(&sandbox, folder.path(), "100ms");
-    let classes = classes(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/bench"));
+    let mut classes = classes(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/bench"));
     assert!(classes.len() > 60);
-    for class in classes {
-        run("CREATE OR REPLACE TABLE orders LIKE filled").await;
-        run("INSERT INTO orders SELECT * FROM filled").await;
-        for sql in class.setup.iter().flat_map(|sql| sql.split(';')).filter(|sql| !sql.trim().is_empty()) {
-            run(sql).await;
+    classes.sort_by(|one, other| one.setup.cmp(&other.setup));
+    let mut set_up = None;
+    for class in &classes {
+        // A plan changes nothing, so classes with the same set-up share their table.
+        if set_up.replace(&class.setup) != Some(&class.setup) {
+            run("CREATE OR REPLACE TABLE orders LIKE filled").await;
+            run("INSERT INTO orders SELECT * FROM filled").await;
+            for sql in class.setup.iter().flat_map(|sql| sql.split(';')).filter(|sql| !sql.trim().is_empty()) {
+                run(sql).await;
+            }
+            // Statistics follow a change of the table by some seconds.
+            run("ANALYZE TABLE orders").await;
         }
-        // Statistics follow a change of the table by some seconds.
-        run("ANALYZE TABLE orders").await;
         let ran = schema_with(&strict, &["plan", "--database", "plan_classes", "-e", &class.sql]);
         assert_eq!(ran.code, 0, "{}: {}{}", class.name, ran.stdout, ran.stderr);
     }
@@ -301,10 +306,7 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     node.execute("INSERT INTO plan_methods.big (a, b) SELECT seq, REPEAT('x', 180) FROM mysql.seq_1_to_120000").await?;
     node.execute("ANALYZE TABLE plan_methods.big").await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", async || {
-            other.value("SELECT COUNT(*) FROM plan_methods.big").await.unwrap().as_deref() == Some("120000")
-        })
-        .await;
+        caught_up(other).await;
     }
     for (sql, method, algorithm) in [
         ("ALTER TABLE plan_methods.big ADD COLUMN n INT", "TOI", "INSTANT"),
@@ -351,10 +353,7 @@ async fn a_table_that_was_just_loaded() -> Result<(), Error> {
     let fill = "SELECT seq, seq, REPEAT('x', 100) FROM mysql.seq_1_to_300000";
     node.execute(&format!("INSERT INTO plan_loaded.t {fill}")).await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", async || {
-            other.value("SELECT COUNT(*) FROM plan_loaded.t").await.unwrap().as_deref() == Some("300000")
-        })
-        .await;
+        caught_up(other).await;
     }
     let changes = ["ALTER TABLE plan_loaded.t ADD INDEX (a)", "ALTER TABLE plan_loaded.t FORCE"];
     let seconds = |sql| planned(&sandbox, sql, &[]).1["statements"][0]["estimate"]["node_seconds"].as_f64().unwrap();
@@ -836,10 +835,7 @@ async fn a_saved_plan_looks_again() -> Result<(), Error> {
     // Rows that stand in the way since.
     node.execute("INSERT INTO plan_again.t (a) VALUES (2)").await?;
     for other in &sandbox.nodes()[1..] {
-        until("the rows are on every node", async || {
-            other.value("SELECT COUNT(*) FROM plan_again.t").await.unwrap().as_deref() == Some("3")
-        })
-        .await;
+        caught_up(other).await;
     }
     let ran = apply(&own).expect_code(3);
     assert!(ran.stderr.contains("method of statement 2 was TOI and is REFUSE now"), "{}", ran.stderr);

@@ -17,7 +17,7 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
     database(&sandbox, "rp").await;
     let node = &sandbox.nodes()[0];
     node.execute("create table rp.t (id int primary key, a char(200))").await?;
-    node.execute("insert into rp.t select seq, 'x' from rp.seq_1_to_100000").await?;
+    node.execute("insert into rp.t select seq, 'x' from rp.seq_1_to_10000").await?;
     let folder = tempfile::tempdir().unwrap();
     let (told, metrics) = (folder.path().join("told"), folder.path().join("schema.prom"));
     // What is relative in a sandbox's configuration is not: it names whole paths.

@@ -18,7 +18,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, pipe2};
 
-use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition, settings};
+use crate::running::{assert_all_home, assert_equal, cluster, definition, settings};
 use crate::support::{PATIENCE, Ran, database, program, trial, until};
 
 /// The tests of this area.
@@ -230,14 +230,16 @@ async fn signals_leave_every_node_in_rotation() -> Result<(), Error> {
     ] {
         database(&sandbox, "re_signal").await;
         sandbox.nodes()[0].execute("create table re_signal.t (id int primary key auto_increment, a char(200))").await?;
-        // Big enough for the signal to come while the DDL runs.
-        sandbox.nodes()[0].execute("insert into re_signal.t (a) values (1), (2), (3), (4)").await?;
-        for _ in 0..15 {
-            sandbox.nodes()[0].execute("insert into re_signal.t (a) select a from re_signal.t").await?;
-        }
-        assert_same_rows(&sandbox, "re_signal.t").await;
+        sandbox.nodes()[0].execute("insert into re_signal.t select seq, seq from re_signal.seq_1_to_1000").await?;
+        // An index on this column takes a minute: each value is a hash over 16 MB. So the signal meets the statement.
+        let slow = "alter table re_signal.t add slow char(128) as (sha2(repeat(rpad(a, 200), 80000), 512)) virtual";
+        let sql = if step == "ddl_started" {
+            sandbox.nodes()[0].execute(slow).await?;
+            "alter table re_signal.t add index ia (slow)"
+        } else {
+            "alter table re_signal.t add index ia (a)"
+        };
         let before = assert_equal(&sandbox, "re_signal.t").await;
-        let sql = "alter table re_signal.t add index ia (a)";
         let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
         assert!(run.until(step, 1), "no {step}");
         run.signal(signal);
@@ -290,7 +292,7 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         first.execute("create table re_undo.t (id int primary key auto_increment, a int, b char(200))").await?;
         assert_equal(&sandbox, "re_undo.t").await;
         // The other nodes still apply this when the first one has changed the table, and their process lists name no DDL.
-        first.execute("insert into re_undo.t (a, b) select seq, seq from re_undo.seq_1_to_120000").await?;
+        first.execute("insert into re_undo.t (a, b) select seq, seq from re_undo.seq_1_to_60000").await?;
         let before = assert_equal(&sandbox, "re_undo.t").await;
         let sql = format!("alter table re_undo.t {clause}, algorithm=copy");
         let mut run =

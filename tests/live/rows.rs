@@ -1,11 +1,12 @@
 //! Migrations as people and frameworks write them: schema changes and row changes in one file.
 
-use std::process::Stdio;
-
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
 
-use super::support::{Ran, Shared, database, program, schema, shared, trial, until};
+use crate::faults::after;
+use crate::resume::{Running, quick_config};
+use crate::support::{Ran, Shared, database, program, schema, schema_with, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -71,25 +72,27 @@ async fn a_migration_runs_as_it_was_written() -> Result<(), String> {
 
 async fn each_row_changes_once() -> Result<(), String> {
     let sandbox = shared().await;
-    table(&sandbox, "rows_once", 120_000).await;
+    table(&sandbox, "rows_once", 10_000).await;
+    let config = quick_config(&sandbox);
+    let policy = std::fs::read_to_string(&config).unwrap();
+    // More than 1,000 rows then run in chunks, and the throttle keeps the run from ending before it is killed.
+    std::fs::write(&config, policy.replace("max_stall = \"5s\"", "max_stall = \"1ms\"")).unwrap();
     let sql = "UPDATE t SET n = n + 1 WHERE name LIKE 'name %'";
-    let mut command = vec!["apply", "--yes", "--database", "rows_once", "-e", sql];
-    for part in [1, 3000, 20_000] {
-        let mut child = program()
-            .arg("--config")
-            .arg(sandbox.schema_toml())
-            .args(&command)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
-        let far = format!("SELECT COUNT(*) FROM rows_once.t WHERE n > 0 HAVING COUNT(*) >= {part}");
-        until("some rows have changed", async || sandbox.nodes()[0].value(&far).await.unwrap().is_some()).await;
-        child.kill().unwrap();
-        child.wait().unwrap();
+    let mut command = vec!["apply", "--yes", "--throttle", "5%", "--database", "rows_once", "-e", sql];
+    let changed = async || everywhere(&sandbox, "rows_once", "SELECT SUM(n) FROM DB.t").await.swap_remove(0);
+    for _ in 0..3 {
+        let before = changed().await;
+        let run = Running::in_step(config.path(), &command);
+        let run = after(run, "rows_started", 1).await;
+        until("another chunk has committed", async || changed().await != before).await;
+        run.signal(Signal::SIGKILL);
+        run.end();
+        assert_ne!(changed().await, "10000", "the run was killed half-way");
         command = vec!["resume", "--yes"];
     }
-    schema(&sandbox, &command).expect_code(0);
+    let run = after(Running::in_step(config.path(), &command), "rows_started", 1).await;
+    schema_with(config.path(), &["throttle", "100%"]).expect_code(0);
+    assert_eq!(run.end(), 0);
     let counts = everywhere(&sandbox, "rows_once", "SELECT CONCAT(MIN(n), ' ', MAX(n)) FROM DB.t").await;
     assert_eq!(counts, ["1 1"; 3]);
     Ok(())

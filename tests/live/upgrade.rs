@@ -281,7 +281,7 @@ async fn under_load_and_back() -> Result<(), Error> {
     let site = Site::up("upgrade-load", "").await;
     site.slow_timers().await?;
     let renew = (Duration::from_millis(1000), Duration::from_millis(2000));
-    let profile = Profile { renew, ..Profile::default() };
+    let profile = Profile { renew, clients: 4, ..Profile::default() };
     prepare(&site.sandbox, &profile.database, profile.clients).await?;
     let workload = Workload::start(site.sandbox.app_opts()?, profile.clone()).unwrap();
     let idle_for = Duration::from_secs(8);

@@ -11,7 +11,7 @@ use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
-use crate::migrate::python;
+use crate::pinned::{PYTHON_FRAMEWORKS, python};
 use crate::support::{Ran, database, other_server, schema, shared, trial};
 
 /// The tests of this area.
@@ -244,7 +244,7 @@ async fn queries_of_a_framework_are_found() -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     node.execute("create database orm").await?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/uses_queries.py");
-    let mut application = python();
+    let mut application = python(&PYTHON_FRAMEWORKS);
     application.arg(script).arg(node.client_home().join("my.cnf")).arg("orm");
     Ran::from(application.output().unwrap()).expect_code(0);
 

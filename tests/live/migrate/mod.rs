@@ -7,7 +7,7 @@ mod outside;
 mod questions;
 mod restart;
 
-pub use frameworks::{ALEMBIC, python};
+pub use frameworks::ALEMBIC;
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};

@@ -23,6 +23,8 @@ const SEARCH: &[&str] = &[
     "migrate::applications::*",
     "migrate::frameworks::*",
     "oracle::newest_servers::*",
+    "oracle::next_series::*",
+    "referee::first_seeds_*",
 ];
 
 const SCRIPT: &[&str] = &[

@@ -9,12 +9,12 @@ mod large;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
 
 use galera_schema::sandbox::{Node, Sandbox};
 use libtest_mimic::Trial;
 
 use super::{config, ran};
+use crate::pinned::OPENSTACK;
 use crate::referee::servers::{DATABASE, Servers, Trouble, load, mariadb};
 use crate::referee::snapshot::Snapshot;
 use crate::running::assert_all_home;
@@ -131,23 +131,6 @@ fn unpacked(release: &str, package: &str) -> PathBuf {
     ran(fetch).expect_code(0);
     folder
 }
-
-/// The folder with Keystone and Placement. They are installed again when the list has changed.
-static OPENSTACK: LazyLock<PathBuf> = LazyLock::new(|| {
-    const REQUIREMENTS: &str = include_str!("requirements.txt");
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("openstack");
-    let (list, done) = (folder.join("requirements.txt"), folder.join("installed.txt"));
-    if std::fs::read_to_string(&done).ok().as_deref() != Some(REQUIREMENTS) {
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(&list, REQUIREMENTS).unwrap();
-        let mut pip = Command::new("/usr/bin/pip3");
-        pip.args(["install", "--quiet", "--no-deps", "--no-compile", "--target"]).arg(&folder).arg("-r").arg(&list);
-        ran(pip).expect_code(0);
-        std::fs::rename(list, done).unwrap();
-    }
-    folder
-});
 
 /// Completes a command that ends with Python: it gets these arguments, in the folder of the applications.
 fn python(mut command: Command, arguments: &str) -> Command {
