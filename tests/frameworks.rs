@@ -17,7 +17,7 @@ fn every_recorded_statement_is_understood_and_planned_as_written() {
         let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
         let planned = plan["statements"].as_array().unwrap();
         for statement in planned {
-            assert_ne!(statement["method"], "refuse", "{}: {statement:#}", file.display());
+            assert_ne!(statement["method"], "REFUSE", "{}: {statement:#}", file.display());
             let clauses = statement["operations"].as_array().unwrap();
             assert!(clauses.iter().all(|clause| clause["op"] != "opaque"), "{}: {statement:#}", file.display());
         }

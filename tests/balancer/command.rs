@@ -192,6 +192,7 @@ async fn a_node_is_given_back_to_the_balancers_that_it_left() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts, nearly a minute; `tests/run full` runs it"]
 async fn a_script_that_misbehaves_is_no_answer() {
     for (script, expected) in [
         ("echo nonsense", "did not print the JSON"),

@@ -30,6 +30,7 @@ fn material() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "takes a minute; `tests/run full` runs it"]
 fn a_file_may_end_anywhere() {
     for text in material() {
         for (end, _) in text.char_indices() {

@@ -196,8 +196,8 @@ async fn no_write_is_lost() -> Result<(), String> {
     let migration = "ALTER TABLE t MODIFY c ENUM('a','x','b','c') NOT NULL; ALTER TABLE t MODIFY same VARCHAR(3) NOT NULL, MODIFY c \
                      ENUM('c','b','x','a') NOT NULL";
     let apply = ["apply", "--yes", "--database", "nc_kill", "-e", migration];
-    // Throttled so, the backfill takes minutes, and each signal meets it.
-    let apply = [&apply[..], &["--throttle", "1%"]].concat();
+    // The throttle keeps the backfill from ending before a signal meets it.
+    let apply = [&apply[..], &["--throttle", "5%"]].concat();
     let resume = ["resume", "--yes"];
 
     // Ended on request, and after a kill: nothing stays.
@@ -224,7 +224,10 @@ async fn no_write_is_lost() -> Result<(), String> {
         run.signal(Signal::SIGKILL);
         run.end();
     }
-    schema_with(config.path(), &resume).expect_code(0);
+    let mut run = Running::in_step(config.path(), &resume);
+    assert!(run.until("rows_started", 1), "the second statement has no backfill");
+    schema_with(config.path(), &["throttle", "100%"]).expect_code(0);
+    assert_eq!(run.end(), 0);
     let so_far = writes.load(Ordering::Relaxed);
     until("clients have written to the new columns", async || writes.load(Ordering::Relaxed) > so_far + 100).await;
     ends.store(true, Ordering::Relaxed);

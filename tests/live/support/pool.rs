@@ -114,10 +114,11 @@ async fn clear(sandbox: &Sandbox) -> Result<(), Error> {
     Ok(())
 }
 
-/// One line for each global variable, account, grant and plugin. Positions in the logs move with every write.
+/// One line for each global variable, account, grant and plugin. Positions in the logs move with every write, and Galera
+/// deals out `auto_increment_offset` anew when a node joins.
 const SETTINGS_AND_ACCOUNTS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR \
     SELECT CAST(CONCAT(variable_name, ' = ', IFNULL(variable_value, '')) AS BINARY) FROM information_schema.global_variables \
-    WHERE variable_name NOT REGEXP '^gtid_.*_(pos|state)$|^wsrep_start_position$' \
+    WHERE variable_name NOT REGEXP '^gtid_.*_(pos|state)$|^wsrep_start_position$|^auto_increment_offset$' \
     UNION ALL SELECT CONCAT('account ', user, '@', host, ' ', MD5(priv)) FROM mysql.global_priv \
     UNION ALL SELECT CONCAT_WS(' ', 'grant', grantee, privilege_type, table_schema) FROM information_schema.schema_privileges \
     UNION ALL SELECT CONCAT_WS(' ', 'grant', user, host, db, table_name, table_priv) FROM mysql.tables_priv \
