@@ -105,14 +105,20 @@ fn describe(out: &mut String, table: &TableRows, most: usize, style: Style) {
         return;
     }
     let mut by_node: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for Repair { node, sql } in table.differences.iter().flat_map(|difference| &difference.repair) {
-        by_node.entry(node).or_default().push(sql);
+    for RowDifference { repair, replacement, .. } in &table.differences {
+        let kept = repair.iter().filter(|one| replacement.iter().all(|other| other.node != one.node));
+        for Repair { node, sql } in kept.chain(replacement) {
+            by_node.entry(node).or_default().push(sql);
+        }
     }
     if !by_node.is_empty() {
         let _ = writeln!(out, "  If the majority has the right rows, run this on that node alone, and compare again:");
     }
-    for (node, statements) in by_node {
-        let _ = writeln!(out, "    -- on {node}\n    {SESSION};\n    {};", statements.join(";\n    "));
+    for (node, mut statements) in by_node {
+        // Wrong rows go first, because they may hold unique values that the right ones need.
+        statements.sort_by_key(|sql| (!sql.starts_with("DELETE"), sql.starts_with("INSERT")));
+        let script = statements.join(";\n    ");
+        let _ = writeln!(out, "    -- on {node}\n    {SESSION};\n    START TRANSACTION;\n    {script};\n    COMMIT;");
     }
     if table.differences.iter().any(|difference| without_statement(difference).next().is_some()) {
         let _ = writeln!(out, "  Add --values to see the values, and the statements that repair these rows.");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Scan, describe};
 use crate::cluster::{ClusterError, FromValue, Rows};
 use crate::verify::Repair;
-use crate::verify::rows::{Judgement, Key, Mismatch, RowDifference, Selection, Suspect, repair};
+use crate::verify::rows::{Judgement, Key, Mismatch, RowDifference, Selection, Suspect, repair, replacement};
 
 /// A list is cut off at so many rows.
 const LONGEST_LIST: usize = 5_000;
@@ -147,7 +147,9 @@ async fn record(scan: &mut Scan<'_>, different: &[(Key, Mismatch)]) -> Result<()
         let mut difference = RowDifference::of(&scan.shape, key, mismatch, names, &values);
         match repair(&scan.shape, key, mismatch, &values) {
             Ok(all) => {
-                difference.repair.extend(all.into_iter().map(|(node, sql)| Repair { node: names[node].clone(), sql }))
+                let named = |(node, sql): (usize, String)| Repair { node: names[node].clone(), sql };
+                difference.repair.extend(all.into_iter().map(named));
+                difference.replacement.extend(replacement(&scan.shape, key, mismatch, &values).into_iter().map(named));
             }
             Err(why) => drop(scan.table().no_statements.get_or_insert_with(|| why.to_owned())),
         }

@@ -52,6 +52,9 @@ pub struct RowDifference {
     pub values: Vec<Vec<(String, String)>>,
     /// The statements that bring the other nodes to the first group's row; empty where there are none.
     pub repair: Vec<Repair>,
+    /// What takes the place of a node's `repair` in a script for the whole table, where unique values may be in each other's way.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replacement: Vec<Repair>,
 }
 
 impl RowDifference {
@@ -95,6 +98,7 @@ impl RowDifference {
             values: if values.is_empty() { Vec::new() } else { groups.iter().map(shown).collect() },
             groups: groups.iter().map(|group| group.iter().map(|node| nodes[*node].clone()).collect()).collect(),
             repair: Vec::new(),
+            replacement: Vec::new(),
         }
     }
 

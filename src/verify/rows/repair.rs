@@ -46,6 +46,29 @@ pub(crate) fn repair(
     Ok(statements)
 }
 
+/// A DELETE and an INSERT for each node on which the row differs in a unique key. Its UPDATE would fail while another wrong row
+/// holds the right value, as when two rows have swapped theirs.
+pub(crate) fn replacement(
+    shape: &Shape,
+    key: &Key,
+    mismatch: &Mismatch,
+    values: &[Option<&Vec<Option<String>>>],
+) -> Vec<(usize, String)> {
+    let groups = mismatch.groups();
+    let right = groups[0][0];
+    let (Some(Some(row)), Some(wanted)) = (values.get(right), &mismatch.states[right]) else { return Vec::new() };
+    let replace = |node: usize| {
+        let digests = mismatch.states[node].as_ref().filter(|_| shape.has_key())?;
+        let columns = || mismatch.columns.iter().map(|at| &shape.columns[*at]).zip(digests);
+        columns().zip(wanted).find(|((column, has), wanted)| has != wanted && shape.unique.contains(&column.name))?;
+        let still = columns().map(|(column, wrong)| format!(" AND {} = {}", column.digest(), quote_text(wrong)));
+        let delete =
+            format!("DELETE FROM {} WHERE {}{}", shape.table.quoted(), shape.exactly(key), still.collect::<String>());
+        Some([(node, delete), (node, insert(shape, row, 1).ok()?)])
+    };
+    groups[1..].iter().flatten().copied().filter_map(replace).flatten().collect()
+}
+
 fn literal(column: &Column, value: Option<&String>) -> Result<String, &'static str> {
     match value {
         None => Ok("NULL".to_owned()),

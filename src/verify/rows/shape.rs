@@ -35,6 +35,8 @@ pub(crate) struct Shape {
     pub(super) key: Vec<(Column, KeyPart)>,
     /// Columns that a node lacks, or defines in another way.
     pub(crate) left_out: Vec<String>,
+    /// The columns of all unique keys.
+    pub(super) unique: Vec<String>,
 }
 
 impl NodeTable {
@@ -83,7 +85,8 @@ impl Shape {
         let everywhere = |parts: &&[KeyPart]| nodes.iter().all(|node| node.indexes().any(|other| other == *parts));
         let key = first.indexes().filter(everywhere).find_map(as_key).unwrap_or_default();
         let versioned = nodes.iter().all(|node| node.versioned);
-        (!columns.is_empty()).then(|| Self { table: table.clone(), versioned, columns, key, left_out })
+        let unique = first.unique.iter().map(|part| part.column.clone()).collect();
+        (!columns.is_empty()).then(|| Self { table: table.clone(), versioned, columns, key, left_out, unique })
     }
 
     pub(crate) fn has_key(&self) -> bool {

@@ -23,6 +23,7 @@ use crate::support::{Ran, database, program, schema, schema_with, shared, trial,
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("verify_rows::every_type_and_key_is_found_and_repaired", every_type_and_key),
+        trial("verify_rows::swapped_unique_values_are_repaired_in_one_transaction", swapped),
         trial("verify_rows::hot_rows_raise_no_alarm_and_hide_no_difference", hot_rows),
         trial("verify_rows::what_statements_cannot_repair_gets_advice", advice),
         trial("verify_rows::a_difference_behind_a_full_checksum_buffer_is_found", long_rows),
@@ -88,6 +89,27 @@ async fn every_type_and_key() -> Result<(), Error> {
         assert!(take(&mut left, &plant.expected(&nodes[number % 3], number)), "{plant:?}");
     }
     assert_eq!(left, [] as [Value; 0]);
+    Ok(())
+}
+
+async fn swapped() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let table =
+        "create table u (id int primary key, e varchar(9) unique); insert into u values (1, 'a'), (2, 'b'), (3, 'c')";
+    fill(&sandbox, table).await?;
+    let node = &sandbox.nodes()[1];
+    let swap = "update u set e = 't' where id = 1; update u set e = 'a' where id = 2; update u set e = 'b' where id = 1; \
+                update u set id = 4 where id = 3";
+    on_one_node(node, "d", swap).await;
+    let page = schema(&sandbox, &["verify", "--rows", "--values", "d.u"]).expect_code(1).stdout;
+    let lines = page.lines().map(str::trim).skip_while(|line| !line.starts_with("-- on n2"));
+    let script: Vec<&str> = lines.filter(|line| line.ends_with(';')).collect();
+    assert_eq!((script.get(1), script.last()), (Some(&"START TRANSACTION;"), Some(&"COMMIT;")), "{page}");
+    let mut conn = node.connect().await?;
+    for sql in script {
+        conn.query_drop(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+    schema(&sandbox, &["verify", "--rows", "d.u"]).expect_code(0);
     Ok(())
 }
 
