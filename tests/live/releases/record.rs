@@ -14,6 +14,9 @@ use crate::sites::site;
 use crate::support::{schema, schema_with, until};
 use crate::upgrade::{Site, new};
 
+/// How long a run gets to reach its next event.
+const BETWEEN_EVENTS: Duration = Duration::from_millis(300);
+
 pub async fn record() -> Result<Completion, Error> {
     let Ok(number) = std::env::var("SCHEMA_RECORD_RELEASE") else {
         return Ok(Completion::ignored_with("see tests/record-release"));
@@ -72,17 +75,19 @@ async fn killed_half_way(sandbox: &Sandbox, case: &Case) {
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
     } else {
-        kill_when(Running::in_step(&config, &arguments), is_half_way).await;
+        // pt-osc reports no event between its start and its triggers, and one event too many lets the run swap the tables.
+        let pause = if case.name == "pt-osc" { Duration::from_secs(5) } else { BETWEEN_EVENTS };
+        kill_when(Running::in_step(&config, &arguments), pause, is_half_way).await;
     }
     let is_quiet = async || sandbox.nodes()[0].value(ITS_SESSIONS).await.unwrap().is_none();
     until("its statements have ended", is_quiet).await;
 }
 
 /// Lets a run go on event by event, and kills it where the condition holds.
-async fn kill_when(mut run: Running, holds: impl AsyncFn() -> bool) {
+async fn kill_when(mut run: Running, pause: Duration, holds: impl AsyncFn() -> bool) {
     while !holds().await {
         assert!(run.next_event(), "the run has ended");
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(pause).await;
     }
     run.signal(Signal::SIGKILL);
     assert_eq!(run.end(), -1);
@@ -95,7 +100,7 @@ async fn upgrade(release: Release) {
     let names = stored_runs::names_of_an_upgrade(sandbox).await;
     cases::set_up(sandbox, "app", stored_runs::KEPT_ROWS).await;
     let run = Running::in_step(&sandbox.schema_toml(), &["upgrade", "run", "--to", new()]);
-    kill_when(run, async || drains(sandbox).await.contains("galera/n2")).await;
+    kill_when(run, BETWEEN_EVENTS, async || drains(sandbox).await.contains("galera/n2")).await;
     shorten_journal(sandbox).await;
     save(sandbox, &names, release, "stopped/upgrade").await;
     release.write("upgrade-fields.txt", &interface::lines(&interface::fields_of_an_upgrade(sandbox)));
