@@ -77,7 +77,8 @@ async fn each_row_changes_once() -> Result<(), String> {
     let policy = std::fs::read_to_string(&config).unwrap();
     // More than 1,000 rows then run in chunks, and the throttle keeps the run from ending before it is killed.
     std::fs::write(&config, policy.replace("max_stall = \"5s\"", "max_stall = \"1ms\"")).unwrap();
-    let sql = "UPDATE t SET n = n + 1 WHERE name LIKE 'name %'";
+    // A resumed run must keep the variable: asked again, it would be 2.
+    let sql = "SET @by = (SELECT MAX(n) + 1 FROM t); UPDATE t SET n = n + @by WHERE name LIKE 'name %'";
     let mut command = vec!["apply", "--yes", "--throttle", "5%", "--database", "rows_once", "-e", sql];
     let changed = async || everywhere(&sandbox, "rows_once", "SELECT SUM(n) FROM DB.t").await.swap_remove(0);
     for _ in 0..3 {

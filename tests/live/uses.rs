@@ -18,6 +18,7 @@ use crate::support::{Ran, database, other_server, schema, shared, trial};
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("references::what_fails_afterwards_was_named", what_fails_afterwards_was_named),
+        trial("references::a_query_of_a_view_uses_the_table_under_it", a_query_of_a_view_is_found),
         trial("references::queries_of_a_framework_are_found", queries_of_a_framework_are_found),
     ]
 }
@@ -202,6 +203,22 @@ async fn what_fails_afterwards_was_named() -> Result<(), Error> {
     }
     assert!(missed.is_empty(), "fails and was not named:\n{}\nneedless:\n{}", missed.join("\n"), needless.join("\n"));
     assert!(needless.len() * 20 <= named_in_all, "of {named_in_all} named, these work:\n{}", needless.join("\n"));
+    Ok(())
+}
+
+async fn a_query_of_a_view_is_found() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "uses").await;
+    for sql in ["create table t (id int primary key, a int)", "create view v as select a from t"] {
+        sandbox.nodes()[0].execute_in("uses", sql).await?;
+    }
+    let mut queries = tempfile::NamedTempFile::new().unwrap();
+    std::io::Write::write_all(&mut queries, b"select * from uses.v;\nselect 1;\n").unwrap();
+    let file = queries.path().to_str().unwrap();
+    let ran = schema(&sandbox, &["uses", "uses.t.a", "--queries", file, "--format", "json"]);
+    let answer: Value = serde_json::from_str(&ran.stdout).unwrap();
+    let through: Vec<&Value> = answer["queries"].as_array().unwrap().iter().map(|query| &query["through"]).collect();
+    assert_eq!(through, ["uses.v"], "{answer}");
     Ok(())
 }
 

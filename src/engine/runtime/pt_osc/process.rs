@@ -186,7 +186,24 @@ fn is_unusual(line: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_process_of_the_tool_is_told_to_go_on() {
+        let sleeper = || Command::new("sleep").arg("60").process_group(0).kill_on_drop(true).spawn().unwrap();
+        let (child, mut stranger) = (sleeper(), sleeper());
+        let ids = [&stranger, &child].map(|process| process.id().unwrap().cast_signed());
+        let (lines, login) = (mpsc::channel(1).1, tempfile::tempfile().unwrap());
+        let mut tool = Tool { child, lines, login, plugin: None, last: VecDeque::new() };
+        for id in ids {
+            tool.go_on(id);
+        }
+        assert_eq!(tool.child.wait().await.unwrap().signal(), Some(Signal::SIGUSR1 as i32));
+        stranger.start_kill().unwrap();
+        assert_eq!(stranger.wait().await.unwrap().signal(), Some(Signal::SIGKILL as i32));
+    }
 
     #[test]
     fn progress_is_read_whatever_the_table_is_called() {
