@@ -37,3 +37,5 @@ pub(crate) const TOI_IN_A_WINDOW: &str = "toi-in-a-window";
 pub(crate) const STALL_UNKNOWN: &str = "stall-unknown";
 /// The server is newer than any that the tests have met.
 pub(crate) const UNTESTED_VERSION: &str = "untested-version";
+/// A row change runs in chunks.
+pub(crate) const IN_CHUNKS: &str = "rows-in-parts";

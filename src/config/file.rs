@@ -133,6 +133,7 @@ pub(super) struct Policy {
     pub(super) forbid: Option<Vec<Text>>,
     pub(super) keep_dropped: Option<Text>,
     pub(super) verify_rows: Option<Text>,
+    pub(super) confirm_delete_all: Option<bool>,
     pub(super) window: Option<Text>,
     pub(super) max_replica_lag: Option<Text>,
 }

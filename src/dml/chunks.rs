@@ -63,6 +63,9 @@ pub struct Chunks {
     /// The result depends on the order in which the statement reads rows (IGNORE, REPLACE).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
+    /// A further condition that every row meets unless a client has written it meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_where: Option<String>,
 }
 
 /// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
@@ -109,6 +112,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         condition: condition_place(sql, dialect),
         stamps: on_update || table.versioning.is_some(),
         in_order: divisible.in_order,
+        only_where: None,
     })
 }
 
@@ -138,7 +142,14 @@ fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
 impl Chunks {
     /// The statement for one chunk: the rows with `after < key <= last`. Each bound is a list of SQL literals in key order.
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
-        narrowed(sql, self.condition, &self.range(self.shown.as_deref(), after, last))
+        let range = self.range(self.shown.as_deref(), after, last);
+        let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
+        narrowed(sql, self.condition, &condition)
+    }
+
+    /// The statement for all rows at once.
+    pub(crate) fn whole(&self, sql: &str) -> String {
+        self.only_where.as_ref().map_or_else(|| sql.to_owned(), |condition| narrowed(sql, self.condition, condition))
     }
 
     /// The statement, restricted to the rows with these primary keys.

@@ -16,7 +16,7 @@ mod update;
 pub(crate) use chunkable::assigned_by_trigger;
 pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
 pub use clauses::Head;
-pub(crate) use clauses::{Clauses, ident, tables_in, written_rows};
+pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, without_limit, written_rows};
 pub use parser::Name;
 pub use reach::Reach;
 pub(crate) use reach::{Holds, last_word};

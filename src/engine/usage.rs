@@ -10,12 +10,12 @@ use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs, quote_text, snapshot};
 use crate::config::{Settings, decoded};
 use crate::ddl::ServerProfile;
-use crate::ddl::model::{Catalog, ColumnId, Table};
+use crate::ddl::model::{Catalog, ColumnId};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::sql::Dialect;
 use crate::usage::{
-    Blind, Counter, Finder, Holder, Known, Log, Place, Program, Seen, Thing, Usage, Use, Wanted, lower,
+    Blind, Counter, Finder, Holder, Log, Place, Program, Seen, Thing, Usage, Use, Wanted, known_columns, lower,
 };
 use crate::verify::{Definition, ObjectKind, Scope};
 
@@ -57,7 +57,7 @@ pub fn uses<'a>(
         let seen = programs(&mut session, dialect).await.map_err(unseen)?;
         session.close().await;
         let (kind, thing) = meant(asked, &catalog, &seen.all)?;
-        let known: Known = known(&catalog);
+        let known = known_columns(&catalog);
         let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
         if let Some(member) = &asked.member {
             answer.name = format!("{}.{member}", asked.table);
@@ -140,13 +140,6 @@ pub(super) async fn defined(
         }
     }
     Ok(catalog)
-}
-
-/// The lower-case column names of each table whose definition is fully known.
-pub(super) fn known(catalog: &Catalog) -> Known {
-    let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
-    let name = |table: &Table| TableName::new(table.database.clone().unwrap_or_default(), &table.name);
-    catalog.tables().filter(|table| !table.incomplete).map(|table| (lower(&name(table)), columns(table))).collect()
 }
 
 /// Resolves the asked name to a table, view, sequence, routine, column or index.

@@ -1,23 +1,27 @@
 //! Builds the plan from the analyses, the observed facts and the policy.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::analyze::data_loss;
+use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
-    Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, Decision, Destroyed, Estimate, Job, Keeps, LateCheck,
-    Method, ONE_TRANSACTION, PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowWork,
-    Situation, Split, SplitStatement, StatementRole, TRIGGER_FAILS, TableGuards, backfill, copy_seconds, decide,
-    passes, roll_seconds, seconds, verify_rows,
+    Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
+    Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy, Question,
+    ROLL_UNSAFE, Rolling, RowWork, Situation, Split, SplitStatement, StallModel, StatementRole, TRIGGER_FAILS,
+    TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
+use crate::reason_code::IN_CHUNKS;
 
 /// Chooses a method for every statement, and groups the statements into passes.
-pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
+pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
+    count_added_rows(&mut analyses, situation);
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
@@ -49,6 +53,31 @@ pub fn build(analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     }
 }
 
+/// Adds the sources of earlier INSERT .. SELECTs to the tables whose sizes set a statement's cost.
+fn count_added_rows(analyses: &mut [Analysis], situation: &Situation<'_>) {
+    let selects_few: BTreeSet<usize> = analyses.iter().filter(|one| one.backfill.few).map(|one| one.index).collect();
+    let is_large = |table: &TableName| facts_of(table, situation).and_then(|it| it.rows) > Some(ONE_TRANSACTION);
+    for DataConcerned { weighs, filled_from, .. } in analyses.iter_mut().map(|analysis| &mut analysis.data) {
+        // A large source says nothing about the few rows that are selected from it. The run looks at the table itself.
+        let counts = |(insert, source): &&(usize, TableName)| {
+            facts_of(source, situation).is_some() && !(selects_few.contains(insert) && is_large(source))
+        };
+        weighs.iter_mut().for_each(|tables| tables.extend(filled_from.iter().filter(counts).map(|it| it.1.clone())));
+    }
+}
+
+/// The facts of a table. One of the Sequence engine, such as `seq_1_to_100`, has its number of rows in its name.
+fn facts_of<'s>(table: &TableName, situation: &Situation<'s>) -> Option<Cow<'s, TableFacts>> {
+    /// The assumed length of a row that is made from a number.
+    const ROW_BYTES: u64 = 100;
+    situation.sizes.get(table).map(Cow::Borrowed).or_else(|| {
+        let (first, last) = table.table.strip_prefix("seq_")?.split_once("_to_")?;
+        let rows = last.split('_').next()?.parse::<u64>().ok()?.abs_diff(first.parse().ok()?).saturating_add(1);
+        let (data_bytes, index_bytes) = (Some(rows.saturating_mul(ROW_BYTES)), Some(0));
+        Some(Cow::Owned(TableFacts { rows: Some(rows), data_bytes, index_bytes, ..TableFacts::default() }))
+    })
+}
+
 fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     // A statement that conflicts with its table or its rows must be fixed first: no other method is worth suggesting.
     let refusing = analysis.refusing();
@@ -66,11 +95,21 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         large,
         ..rows
     });
+    let skipping = rows.as_ref().and_then(|rows| rows.parts.as_ref()?.only_where.as_deref()).map(skips_written_rows);
+    let grows = analysis.job.work != WorkKind::Nothing || analysis.job.gone > 0.0;
+    let is_limited = decision.method == Method::Toi && grows && !situation.accepts(WRITE_STALL);
+    let stall_model = is_limited.then(|| StallModel { job: job_on(&analysis.job, size), memory: situation.memory });
     let mut destroys = data_loss::measured(analysis.data.destroys, situation);
     if let Some(first) = destroys.first_mut() {
         first.not_kept = analysis.data.not_kept;
     }
+    let deletes = analysis.backfill.deletes.map(|deletion| {
+        let by_statistics = || situation.sizes.get(&deletion.table).filter(|_| deletion.all)?.rows;
+        Deletion { rows: deletion.rows.or_else(by_statistics), ..deletion }
+    });
+    destroys.extend(deletes.as_ref().filter(|_| situation.policy.confirm_delete_all).and_then(Deletion::loss));
     let mut reasons: Vec<Reason> = destroys.iter().map(Destroyed::reason).collect();
+    let deleting = deletes.as_ref().filter(|_| destroys.is_empty()).map(Deletion::reason);
     if analysis.role == StatementRole::Change {
         reasons.extend(analysis.judgement.reasons);
     }
@@ -84,16 +123,22 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     let first = if decision.method == Method::Refuse { 0 } else { reasons.len() };
     reasons.splice(first..first, decision.reasons);
     if decision.method != Method::Refuse {
-        reasons.extend(analysis.limits);
+        reasons.extend(analysis.notes);
     }
     reasons.extend(analysis.backfill.seeds_ids.then(id_steps));
+    reasons.extend(skipping.into_iter().chain(deleting));
     if roll_is_the_matter {
         reasons.extend(analysis.methods.rolling.why);
     }
     let copy = analysis.methods.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
     let shadow_column = analysis.methods.shadow_column.filter(|_| decision.method == Method::ShadowColumn);
     let guarded = analysis.effect.tables.first().filter(|_| decision.guarded);
-    let guards = guarded.and_then(|table| TableGuards::of(table, &analysis.methods.rolling.guards, situation.home));
+    let mut guards = analysis.methods.rolling.guards;
+    if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
+        // A replay resets its columns to NULL, and fills them again in the same transaction.
+        guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION} IS NOT NULL")));
+    }
+    let guards = guarded.and_then(|table| TableGuards::of(table, &guards, situation.home));
     let mut late_checks = analysis.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Check again for incompatible rows at run time: clients can write one until the guard triggers exist.
@@ -123,6 +168,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         effect: analysis.effect,
         idempotence: analysis.idempotence,
         destroys,
+        deletes,
         keeps: analysis.data.keeps,
         algorithm: analysis.judgement.algorithm,
         lock: analysis.judgement.lock,
@@ -135,6 +181,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         conditions: decision.conditions,
         alternatives,
         estimate,
+        stall_model,
         split,
         rollback: analysis.rollback,
         conversion_window: analysis
@@ -154,6 +201,12 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         rows,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
     }
+}
+
+fn skips_written_rows(condition: &str) -> Reason {
+    let text =
+        format!("It is sent with `AND {condition}`, so that it overwrites nothing that a client has stored there.");
+    Reason::new("skips-written-rows", text)
 }
 
 fn taken_apart(part: PartOf) -> Reason {
@@ -233,7 +286,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         }
         Some(_) if divided && !analysis.backfill.few => decision(
             Method::Rows,
-            "rows-in-parts",
+            IN_CHUNKS,
             "It changes rows on one node in service, in chunks along the primary key, each exactly once.",
         ),
         _ => decision(
@@ -263,12 +316,15 @@ struct Size {
 }
 
 fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
-    let facts: Option<Vec<&TableFacts>> = if analysis.data.drops.is_empty() {
-        let tables = analysis.data.weighs.as_ref();
-        tables.and_then(|tables| tables.iter().map(|table| situation.sizes.get(table)).collect())
+    let facts: Option<Vec<Cow<'_, TableFacts>>> = if analysis.data.drops.is_empty() {
+        // A row change that reads a sequence is sent whole or in chunks as the run finds it.
+        let is_counted =
+            |table: &TableName| analysis.role != StatementRole::Rows || situation.sizes.contains_key(table);
+        let facts = |table| facts_of(table, situation).filter(|_| is_counted(table));
+        analysis.data.weighs.as_ref().and_then(|tables| tables.iter().map(facts).collect())
     } else {
         let dropped = |table: &TableName| analysis.data.drops.contains(&table.database);
-        let there = situation.sizes.iter().filter(|(table, _)| dropped(table)).map(|(_, facts)| facts);
+        let there = situation.sizes.iter().filter(|(table, _)| dropped(table)).map(|(_, facts)| Cow::Borrowed(facts));
         (situation.rolling != Rolling::Offline).then(|| there.collect())
     };
     let Some(facts) = facts else { return Size::default() };

@@ -27,6 +27,7 @@ pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, Part
 pub(crate) use analyze::data_loss::{DATA_LOSS, thousands};
 pub(crate) use analyze::dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use analyze::dependents::{dependents, taken};
+pub(crate) use analyze::name_gaps::NAME_MISSING;
 pub(crate) use analyze::named_objects::routine;
 pub use analyze::named_objects::{Named, UnqualifiedName};
 pub use analyze::role::{StatementRole, limits, role};
@@ -37,6 +38,7 @@ pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};
 pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_replicated};
 pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
+pub(crate) use backfill::DELETES_ROWS;
 pub use backfill::WantedWatch;
 pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
 pub use build::build;
@@ -46,9 +48,11 @@ pub use estimate::Amount;
 pub use estimate::catch_up::WriteLoad;
 pub use estimate::rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
 pub(crate) use estimate::round_trips::add_round_trips;
+pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
 pub use method::alternatives::alternatives;
+pub(crate) use method::decide::ROLL_GUARDED;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide, seconds, size};
 pub(crate) use method::decide::{INSTALL_COPY_TOOL, ROLL_UNSAFE};
@@ -71,8 +75,9 @@ pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
 pub use seal::FORMAT;
 pub use situation::Situation;
 pub use types::{
-    Basis, ConversionWindow, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps, LeftTable, Method,
-    Override, Pass, Plan, PlannedStatement, Replay, ReplayedUpdate, RowWork, ScratchResult, ServerChoice, SessionStep,
-    ShadowColumn, Split, SplitStatement, StatementEffect, StatementSource, Sweep, TableGuards, Watch, Writer,
+    Basis, ConversionWindow, Deletion, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps, LeftTable,
+    Method, Override, Pass, Plan, PlannedStatement, Replay, ReplayedUpdate, RowWork, ScratchResult, ServerChoice,
+    SessionStep, ShadowColumn, Split, SplitStatement, StatementEffect, StatementSource, Sweep, TableGuards, Watch,
+    Writer,
 };
 pub use writer::Failover;

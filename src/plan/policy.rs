@@ -105,6 +105,9 @@ pub struct Policy {
     pub keep_dropped: Option<Duration>,
     #[serde(default, skip_serializing_if = "VerifyRows::is_auto")]
     pub verify_rows: VerifyRows,
+    /// A DELETE without a condition needs consent, as TRUNCATE does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confirm_delete_all: bool,
 }
 
 impl Policy {
@@ -167,6 +170,7 @@ impl Default for Policy {
             forbid: Vec::new(),
             keep_dropped: None,
             verify_rows: VerifyRows::Auto,
+            confirm_delete_all: false,
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{Basis, Plan};
 use crate::sql::without_secrets;
 
 /// The format of what this version stores. `fixtures/releases` has a recording of each earlier one.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 impl Basis {
     /// A basis with these facts and no hash yet.

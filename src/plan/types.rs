@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
 use super::files::planned::PlannedFiles;
-use super::{LateCheck, Need, Policy, Rates, TableCopy};
+use super::{LateCheck, Need, Policy, Rates, StallModel, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::dml::{Chunks, Routine};
@@ -261,6 +261,9 @@ pub struct PlannedStatement {
     /// The data that the statement destroys. It runs only with the user's consent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destroys: Vec<Destroyed>,
+    /// The rows that a DELETE removes. They need consent only under the policy `confirm_delete_all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletes: Option<Deletion>,
     /// The dropped columns and tables that are kept for `restore`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps: Vec<Keeps>,
@@ -297,6 +300,9 @@ pub struct PlannedStatement {
     #[serde(flatten)]
     pub idempotence: Idempotence,
     pub estimate: Estimate,
+    /// For a statement in TOI whose stall grows with its table: what the run needs to estimate it again, just before it is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_model: Option<StallModel>,
     /// The statement's inverse.
     #[serde(rename = "way_back", default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<ddl::Rollback>,
@@ -500,6 +506,11 @@ impl Plan {
         self.accepted.iter().any(|accepted| accepted == code)
     }
 
+    /// The tables that a DELETE empties although nobody has to consent.
+    pub(crate) fn emptied(&self) -> impl Iterator<Item = Destroyed> {
+        self.statements.iter().filter(|one| one.destroys.is_empty()).filter_map(|one| one.deletes.as_ref()?.loss())
+    }
+
     /// All data that the plan destroys, in the order of its statements.
     pub fn destroys(&self) -> impl Iterator<Item = &Destroyed> {
         self.statements.iter().flat_map(|statement| &statement.destroys)
@@ -609,6 +620,16 @@ pub struct Keeps {
     pub until: String,
 }
 
+/// What a DELETE removes from a table that exists before the migration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deletion {
+    pub table: TableName,
+    /// The statement has no condition, so it empties the table.
+    pub all: bool,
+    /// How many rows it would remove now; `None` where they could not be counted.
+    pub rows: Option<u64>,
+}
+
 /// Data that a statement destroys, and how much.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destroyed {
@@ -684,8 +705,11 @@ pub struct Watch {
     /// The number of the statement before which the triggers are created.
     pub from: usize,
     pub triggers: Vec<GuardObject>,
-    /// The triggers record the writes that they let pass. Those for LOCK TABLES do not.
+    /// The triggers record the writes that they let pass.
     pub records: bool,
+    /// The fence rejects only a few kinds of writes, so the run may be throttled and paused behind it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub narrow: bool,
     /// The backfill to replay on the recorded rows. With one, writes are fenced only for the last moment; without, the whole
     /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

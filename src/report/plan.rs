@@ -9,7 +9,10 @@ use super::{Style, files, one_line, printable, table};
 use crate::ddl;
 use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Costs, DATA_LOSS, Destroyed, ID_STEPS, Method, Plan, PlannedStatement, WRITES_FENCED, seconds};
+use crate::plan::{
+    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, Plan, PlannedStatement, ROLL_GUARDED,
+    WRITES_FENCED, seconds,
+};
 use crate::reason_code::STALL_UNKNOWN;
 
 /// How much a page says.
@@ -138,7 +141,7 @@ fn read_as(plan: &Plan, detail: Detail) -> String {
 /// What a reader wants to know first: whether data is lost, whether it will run, and how long writes wait.
 fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
     let mut page = String::new();
-    for destroyed in plan.destroys() {
+    for destroyed in plan.destroys().cloned().chain(plan.emptied()) {
         let _ = writeln!(page, "{}", style.bad(&printable(&format!("Destroys data: {destroyed}"))));
     }
     let all = plan.statements.len();
@@ -245,8 +248,11 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
     let refused = statement.method == Method::Refuse;
     let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
-    let notes: Vec<&ddl::Reason> =
-        statement.reasons.iter().filter(|reason| [WRITES_FENCED, ID_STEPS].contains(&reason.code.as_str())).collect();
+    // What clients can notice is shown without -v.
+    let is_noticed = |reason: &&ddl::Reason| {
+        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS].contains(&&*reason.code)
+    };
+    let notes: Vec<&ddl::Reason> = statement.reasons.iter().filter(is_noticed).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();
     if !refused && statement.destroys.is_empty() && is_plain && statement.source.written.is_none() {
         return;

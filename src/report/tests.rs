@@ -42,7 +42,8 @@ fn planned(sql: &str) -> String {
         ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
     };
     let texts = [Text::new("change.sql", sql)];
-    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile };
+    let analyzer =
+        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
     let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap();
     let plan = build(analyses.statements, &situation);
     let findings = [Finding {
@@ -164,7 +165,7 @@ fn the_history_and_a_stop_at_80_columns() {
     });
     let history = at_80_columns(|style| super::run::history(std::slice::from_ref(&run), style));
     let (text, left) = ("Stopped by SIGTERM.".to_owned(), vec![half_way().words()]);
-    let ending = Ending { outcome: Outcome::Resumable, text, left, error: None };
+    let ending = Ending { outcome: Outcome::Resumable, text, left, error: None, outgrown: false };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
     insta::assert_snapshot!(format!("{history}\n{stop}"));
 }
@@ -246,8 +247,13 @@ fn the_events_of_a_run() {
         Outcome::Resumable,
         Outcome::Unknown,
     ] {
-        let ending =
-            Ending { outcome, text: "Why it ended.".into(), left: vec!["n2 is out of rotation".into()], error: None };
+        let ending = Ending {
+            outcome,
+            text: "Why it ended.".into(),
+            left: vec!["n2 is out of rotation".into()],
+            error: None,
+            outgrown: false,
+        };
         lines.push_str(&format!(
             "\n{outcome:?}: {}",
             answer(&ending, Some(&seconds), &["app.t".to_owned()], None, PAGE)

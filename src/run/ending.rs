@@ -79,13 +79,16 @@ pub struct Ending {
     pub error: Option<(u16, String)>,
     /// What the run has left changed on the cluster, one sentence each.
     pub left: Vec<String>,
+    /// Nothing was changed, because a table has outgrown the planned method. A new plan may run.
+    #[serde(skip)]
+    pub outgrown: bool,
 }
 
 /// Derives the outcome and the closing message from the final state.
 pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
     let left = left_behind(plan, state);
     let (text, error) = state.fault.clone().map(|fault| (fault.text, fault.error)).unwrap_or_default();
-    Ending { outcome: outcome(plan, state), text, error, left }
+    Ending { outcome: outcome(plan, state), text, error, left, outgrown: false }
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {

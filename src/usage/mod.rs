@@ -12,6 +12,7 @@ pub use distinct_queries::Gathered;
 pub use finder::{Finder, MatchingQuery, Wanted};
 pub(crate) use normalize::shown;
 pub use query_log::{Log, Seen};
+pub(crate) use references::known_columns;
 pub use references::{Known, Reading, Thing, Use, Uses, lower, uses};
 pub use stored_programs::Program;
 pub use users::{Blind, Counter, Holder, Place, Usage};

@@ -10,12 +10,20 @@ use sqlparser::ast::{
 };
 
 use super::normalize::{QueryForm, plain, words};
+use crate::ddl::model::{Catalog, Table};
 use crate::dml::Verb;
 use crate::dml::parser::{self, factors, parse, targets};
 use crate::sql::{Dialect, TableName};
 
 /// The columns of tables, all names in lower case.
 pub type Known = BTreeMap<TableName, BTreeSet<String>>;
+
+/// The columns of the tables whose whole definition is known.
+pub(crate) fn known_columns(catalog: &Catalog) -> Known {
+    let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
+    let name = |table: &Table| TableName::new(table.database.clone().unwrap_or_default(), &table.name);
+    catalog.tables().filter(|table| !table.incomplete).map(|table| (lower(&name(table)), columns(table))).collect()
+}
 
 /// What a text is read with.
 #[derive(Clone, Copy, Debug)]

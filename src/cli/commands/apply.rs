@@ -19,7 +19,7 @@ use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
+use crate::plan::{DATA_LOSS, DELETES_ROWS, Difference, Plan, REPLANNED, SavedPlan, files};
 use crate::reason_code::UNTESTED_VERSION;
 use crate::report;
 use crate::run::Ending;
@@ -130,16 +130,16 @@ async fn plan_and_run(
     if let Some(ending) = resumed.as_ref().filter(|ending| ending.outcome.code() != ExitCode::Done) {
         return Ok(Outcome::Ran(ending.clone()));
     }
-    let planned = match wanted {
+    let planned = match &wanted {
         PlanSource::Saved(saved) if saved.plan.statements.is_empty() => {
             return only_record(&saved.plan, args, connector, settings, global).await;
         }
         PlanSource::Saved(saved) => {
             let today = planner::recheck(connector, settings, &saved.plan, &args.request.accept).await?;
-            refuse_another_plan(&saved, &today.plan)?;
+            refuse_another_plan(saved, &today.plan)?;
             today
         }
-        PlanSource::Planned(request) => planner::plan(connector, settings, &request).await?,
+        PlanSource::Planned(request) => planner::plan(connector, settings, request).await?,
     };
     if planned.plan.statements.is_empty() {
         let idle = only_record(&planned.plan, args, connector, settings, global).await?;
@@ -147,7 +147,16 @@ async fn plan_and_run(
     }
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
     let pacing = Pacing { throttle: args.throttle, ..args.pacing.over(settings.pacing.clone()) };
-    let ending = run_paced((planned, pacing), &options, connector, settings, global, view).await?;
+    let mut ending = run_paced((planned, pacing.clone()), &options, connector, settings, global, view).await?;
+    if let PlanSource::Planned(request) = &wanted
+        && ending.as_ref().is_some_and(|ending| ending.outgrown)
+    {
+        output::note("A table has grown while the run waited, and nothing was changed. The migration is planned anew.");
+        // The run has got past a window that is closed now, so somebody has told it to ignore the window.
+        let window = pacing.window.clone().filter(|_| pacer::is_open(&pacing));
+        let planned = planner::plan(connector, settings, request).await?;
+        ending = run_paced((planned, Pacing { window, ..pacing }), &options, connector, settings, global, view).await?;
+    }
     Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
 }
 
@@ -246,6 +255,19 @@ async fn run_paced(
         warnings.push(untested);
     }
     warnings.extend(paced.into_iter().filter(|finding| finding.verdict == Verdict::Warned));
+    let mut destroys: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
+    let emptied: Vec<String> = plan.emptied().map(|loss| loss.to_string()).collect();
+    if !options.consent.yes && Terminal::open().is_some() {
+        destroys.extend(emptied);
+    } else if !options.consent.yes && !plan.accepts(DATA_LOSS) {
+        let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
+        let found: Vec<Finding> =
+            emptied.into_iter().map(|loss| Finding::new(DELETES_ROWS, Verdict::Warned, loss, advice)).collect();
+        if options.format == RunFormat::Ndjson {
+            engine::report_checks(&found, view);
+        }
+        warnings.extend(found);
+    }
     if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
         output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());
     }
@@ -264,7 +286,7 @@ async fn run_paced(
         let question = Question {
             page: &|style| report::plan::human(&plan.shown(), &warnings, global.detail(), style),
             cluster: &cluster,
-            destroys: plan.shown().destroys().map(ToString::to_string).collect(),
+            destroys,
             accepted,
             words: "Run this",
             option: if options.accepts { "--accept data-loss" } else { "--yes" },

@@ -175,7 +175,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     catalog.default_database = database.map(ToOwned::to_owned);
     let way = args.request.way();
     let before = catalog.clone();
-    let analyzer = Analyzer { texts: &texts, way, database, profile: &profile };
+    let analyzer = Analyzer { texts: &texts, way, database, profile: &profile, programs: &[] };
     analyzer.check_size().map_err(unreadable)?;
     let mut kept = Keeping::default();
     if let Some(time) = policy.keep_dropped {

@@ -377,6 +377,7 @@ impl Source<'_> {
             min_serving: policy.min_serving.unwrap_or(default.min_serving),
             forbid,
             verify_rows,
+            confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
             keep_dropped: match &policy.keep_dropped {
                 Some(time) => {
                     Some(self.duration("keep_dropped", Some(time), Duration::ZERO)?).filter(|time| !time.is_zero())

@@ -44,6 +44,22 @@ impl Statement {
         }
         names
     }
+
+    /// The old and the new name of each table that the statement renames, in their order.
+    pub fn renamed_tables(&self) -> impl Iterator<Item = (&ObjectName, &ObjectName)> {
+        let pairs: Vec<_> = match &self.body {
+            Body::RenameTable { renames, .. } => renames.iter().map(|rename| (&rename.from, &rename.to)).collect(),
+            Body::AlterTable(alter) => {
+                let new_names = alter.operations().filter_map(|operation| match operation {
+                    Operation::RenameTable(to) => Some(to),
+                    _ => None,
+                });
+                new_names.map(|to| (&alter.table, to)).collect()
+            }
+            _ => Vec::new(),
+        };
+        pairs.into_iter()
+    }
 }
 
 /// What was read of a statement.

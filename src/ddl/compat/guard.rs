@@ -129,6 +129,13 @@ impl Guard {
         Some((key.parent.0.clone().unwrap_or_else(|| database.to_owned()), key.parent.1.clone()))
     }
 
+    /// Makes a guard against NULL let the writes pass for which the SQL condition `exempt` holds.
+    pub(crate) fn let_nulls_pass(&mut self, exempt: &str) {
+        if let Self::Refuse { when, fault: Fault::Null(_), .. } = self {
+            *when = format!("{when} AND NOT ({exempt})");
+        }
+    }
+
     /// What it adds to the triggers. `table` is the name of the one that it needs.
     pub fn pieces(&self, table: &str) -> Vec<Piece> {
         let own = |moment, sql| Piece { parent: None, moment, local: false, sql };
@@ -223,7 +230,8 @@ pub(crate) fn preparation(
     applied: &Applied,
     dialect: Dialect,
 ) -> Option<Preparation> {
-    if let Some(apart) = super::references::apart(statement, text, applied, dialect) {
+    let apart = super::references::apart(statement, text, applied, dialect);
+    if let Some(apart) = apart.or_else(|| super::preparation::virtual_columns_first(statement, text, applied)) {
         return Some(apart);
     }
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);

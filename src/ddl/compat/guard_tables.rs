@@ -17,6 +17,9 @@ const CLIENT_TEXT: &str = "DECLARE `guard text` LONGTEXT CHARACTER SET latin1 DE
 /// What may stand before the first word of a statement.
 const COMMENTS: &str = "(?is)^([[:space:]]|/[*].*?[*]/|(-- |#).*?(?m:$))*+";
 
+/// What may stand between two words. An executable comment counts as its content.
+const BLANKS: &str = "([[:space:]]|/[*]M?![0-9]*|[*]/|/[*].*?[*]/|(-- |#).*?(?m:$))+";
+
 /// A column of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct GuardedColumn {
@@ -379,9 +382,10 @@ impl ParentGuard {
             // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
             // parent might stay after all, and without the checks nothing cascades.
             let action = cascade.map_or(refused.clone(), |cascade| {
+                let ignores = quote_text(&format!("{COMMENTS}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
                 format!(
-                    "BEGIN {CLIENT_TEXT} IF @@foreign_key_checks AND `guard text` NOT REGEXP \
-                     '(?i)[[:<:]]IGNORE[[:>:]]' THEN {cascade} WHERE {theirs}; ELSE {refused} END IF; END;"
+                    "BEGIN {CLIENT_TEXT} IF @@foreign_key_checks AND `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
+                     {theirs}; ELSE {refused} END IF; END;"
                 )
             });
             format!(
@@ -421,7 +425,10 @@ impl ParentGuard {
         let orphan = format!("a write of a row without a parent in `{parent}`, also with IGNORE (error 1452)");
         let mut all = vec![Rejection::new(Writes::Ignoring, orphan)];
         if self.cascade().is_some() {
-            let text = format!("a DELETE of a row of `{parent}` with children that has IGNORE or names their table");
+            let text = format!(
+                "a DELETE of a row of `{parent}` with children that has IGNORE, names their table, or runs with \
+                 foreign_key_checks = 0, as does such a REPLACE (error 1451)"
+            );
             all.push(of_parent(Writes::DeletingBeside(self.child_name.clone()), text));
         } else if acts(self.on_delete) {
             all.push(of_parent(

@@ -8,8 +8,9 @@ use super::{columns, guard, keys};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::GeneratedKind;
-use crate::ddl::model::{Column, ColumnDefault, Table};
+use crate::ddl::model::{Column, ColumnDefault, Table, Visibility};
 use crate::ddl::profile::ServerProfile;
+use crate::ddl::time_zone::is_computed_in_zone;
 use crate::reason_code;
 use crate::sql::{Function, ServerVersion};
 
@@ -34,6 +35,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
     }
     in_order(sides, before, after, profile);
     columns::recomputed(sides, before, after);
+    computed_on_one_side(sides, before, after);
     keys::compare(sides, before, after);
     keys::compare_foreign(sides, before, after);
     checks(sides, before, after, profile);
@@ -52,6 +54,31 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
             "row-image",
             "binlog_row_image is not FULL, so rows arrive without columns that the other side finds them by.",
         );
+    }
+}
+
+/// Generated columns that only one form of the table has, and that its appliers get wrong.
+fn computed_on_one_side(sides: &mut Sides, before: &Table, after: &Table) {
+    for (table, other, is_new) in [(after, before, true), (before, after, false)] {
+        for column in table.columns.iter().filter(|column| other.column_by_id(column.id).is_none()) {
+            let Some(generated) = column.generated.as_ref().filter(|_| column.visibility != Visibility::System) else {
+                continue;
+            };
+            let (to_changed, to_unchanged) = if is_new { (Differs, Ok) } else { (Ok, Differs) };
+            let name = &column.name;
+            if generated.kind == GeneratedKind::Stored {
+                if is_new && is_computed_in_zone(table, column) {
+                    let text = format!(
+                        "Changed nodes would compute `{name}` in their own time zone, and not in the client's."
+                    );
+                    sides.never(to_changed, to_unchanged, "computed-by-each-node", text);
+                }
+            } else if table.keys.iter().any(|key| key.parts.iter().any(|part| part.column == column.id)) {
+                let text =
+                    format!("Rows from nodes without the virtual column `{name}` would corrupt the index on it.");
+                sides.never(to_changed, to_unchanged, "virtual-index", text);
+            }
+        }
     }
 }
 
@@ -129,7 +156,7 @@ fn refilled(sides: &mut Sides, before: &Table, old: &Column) {
 }
 
 fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfile) {
-    if new.visibility == crate::ddl::model::Visibility::System {
+    if new.visibility == Visibility::System {
         return;
     }
     if let Some(generated) = &new.generated {

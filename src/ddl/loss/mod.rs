@@ -156,7 +156,7 @@ impl fmt::Display for Loss {
 
 impl Loss {
     /// A loss of one table or sequence.
-    pub(super) fn of(lost: Lost, database: Option<&str>, table: &str) -> Self {
+    pub(crate) fn of(lost: Lost, database: Option<&str>, table: &str) -> Self {
         Self { lost, database: database.map(ToOwned::to_owned), table: Some(table.to_owned()), keep: None }
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Context<'a> {
     pub(crate) last_ddl: Duration,
     /// The duration of each statement on each node, for the estimates of later plans.
     pub(crate) measured: Vec<Value>,
+    /// A statement was held back because its table has grown too large for TOI.
+    pub(crate) outgrown: bool,
 }
 
 impl<'a> Context<'a> {
@@ -60,6 +62,7 @@ impl<'a> Context<'a> {
             seconds,
             last_ddl,
             measured,
+            outgrown: false,
         }
     }
 

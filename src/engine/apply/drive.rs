@@ -31,7 +31,10 @@ pub(crate) async fn drive(
             // No action is running that could be cancelled, and without an effect there is nothing to wait for.
             Some(Effect::Cancel(_)) | None => {
                 let text = "The run stopped without saying why.".to_owned();
-                return (Ending { outcome: Outcome::Unknown, text, error: None, left: Vec::new() }, stopped_at);
+                return (
+                    Ending { outcome: Outcome::Unknown, text, error: None, left: Vec::new(), outgrown: false },
+                    stopped_at,
+                );
             }
         };
         let (well, node) = (machine.state().fault.is_none(), at(machine.state(), &command.action));

@@ -11,7 +11,7 @@ use super::method::{backfill, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{blockers, checkpoint, conversion_window, guards, preflight, write_watch};
+use super::step::{blockers, checkpoint, conversion_window, guards, preflight, stall_limit, write_watch};
 use crate::engine::runtime::signals::Stop;
 use crate::run::{Action, Answer, Direction, Extent, Goal, State};
 
@@ -124,7 +124,13 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer
 /// Waits for sessions that would block a TOI statement, then fences writes for the last replay. This order keeps the fence short.
 async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     let cleared = blockers::wait_until_clear(cx).await;
-    if cleared != Answer::Done || !begins(state) || !write_watch::has_last_moment(cx) {
+    if cleared != Answer::Done || !begins(state) {
+        return cleared;
+    }
+    if let Some(refusal) = stall_limit::check(cx).await {
+        return refusal;
+    }
+    if !write_watch::has_last_moment(cx) {
         return cleared;
     }
     let failure = match write_watch::catch_up(cx, true).await {

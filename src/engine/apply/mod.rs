@@ -179,6 +179,7 @@ pub(super) fn go<'a>(
             ending.left = vec!["A part of its rows may have changed.".to_owned()];
         }
         wind_up(&mut cx, &mut ending, machine.state().goal).await;
+        ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
         if ending.outcome.is_final()
             && machine.state().touched
             && let Err(error) = binlog::close(&mut cx).await

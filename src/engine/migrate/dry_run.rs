@@ -52,6 +52,8 @@ pub struct DryRun<'a> {
 pub struct Forecast {
     /// The schema changes and backfills in their order: method, time and statement.
     pub lines: Vec<String>,
+    /// How many further statements change a few rows. Of a loop over rows only the first rounds are counted.
+    pub small_row_changes: usize,
     /// The estimated total time, in seconds.
     pub seconds: f64,
     /// The statements that need consent, with their conditions.
@@ -220,12 +222,14 @@ impl Forecast {
         let mut methods: Vec<&str> = statements.iter().map(|one| one.method.name()).collect();
         methods.dedup();
         let Some(id) = &sent.id else {
-            // A row change is never refused or asked about: the endpoint lets it pass. Only large ones are listed.
-            if statements
-                .iter()
-                .any(|one| one.method == Method::Rows && one.rows.as_ref().is_some_and(|rows| rows.large))
-            {
-                self.lines.push(format!("{:<11} {:>7}  {shown}", Method::Rows.name(), seconds(time)));
+            // A row change is never refused or asked about: the endpoint lets it pass. Small ones that delete nothing are counted.
+            let is_large = |one: &&PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
+            let deletes = statements.iter().find_map(|one| one.deletes.as_ref());
+            if deletes.is_some() || statements.iter().any(is_large) {
+                let note = deletes.map(|deletion| format!("\n{:21}{deletion}", "")).unwrap_or_default();
+                self.lines.push(format!("{:<11} {:>7}  {shown}{note}", Method::Rows.name(), seconds(time)));
+            } else {
+                self.small_row_changes += 1;
             }
             return;
         };

@@ -66,7 +66,7 @@ impl TableLocks {
                 ));
             }
             self.held.entry(thread).or_default().push(watch.clone());
-            self.fence.raise(nodes, &watch.name).await?;
+            self.fence.raise(nodes, &watch).await?;
             for node in (0..nodes.len()).filter(|_| !is_fenced) {
                 for trigger in &watch.triggers {
                     match triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {

@@ -194,7 +194,13 @@ mod tests {
     #[test]
     fn a_server_s_error_keeps_its_number() {
         let error = Some((1062, "23000".to_owned()));
-        let ending = Ending { outcome: Outcome::Undone, text: "Duplicate entry".to_owned(), error, left: Vec::new() };
+        let ending = Ending {
+            outcome: Outcome::Undone,
+            text: "Duplicate entry".to_owned(),
+            error,
+            left: Vec::new(),
+            outgrown: false,
+        };
         let error = of_run(ending, true).reply().error.unwrap();
         assert_eq!((error.code, error.state.as_str()), (1062, "23000"));
     }

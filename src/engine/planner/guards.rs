@@ -6,9 +6,10 @@ use super::tables::KnownTables;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::ddl::{Guard, Reason, rejections};
-use crate::engine::usage::{digests, known};
+use crate::engine::usage::digests;
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_among, rejected_on};
+use crate::usage::known_columns;
 use crate::usage::shown;
 
 /// By statement: why no guard triggers can be created for it. Each is judged on the schema that the earlier statements leave.
@@ -100,7 +101,7 @@ pub(super) async fn annotate(
     if digests.places.is_empty() {
         return;
     }
-    let (known, dialect) = (known(&seen.before), seen.before.settings.dialect);
+    let (known, dialect) = (known_columns(&seen.before), seen.before.settings.dialect);
     for analysis in analyses {
         let Some(own) = analysis.effect.tables.first() else { continue };
         for rejection in &mut analysis.methods.rolling.rejections {

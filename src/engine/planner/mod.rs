@@ -170,10 +170,14 @@ pub fn plan<'a>(
                 losses_alone: BTreeMap::new(),
             });
         }
-        Analyzer { texts: &texts, way, database, profile: &planning.profile }.check_size().map_err(unreadable)?;
+        Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] }
+            .check_size()
+            .map_err(unreadable)?;
         let texts = planning.expand_calls(texts, way, database).await;
-        let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile };
+        let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] };
         let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
+        let programs = tables.program_texts();
+        let analyzer = Analyzer { programs: &programs, ..analyzer };
         let kept = planning.keep_dropped(&analyzer, &tables).await?;
         let analyze = |catalog: &mut Catalog| {
             analyzer.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
@@ -224,7 +228,8 @@ pub(crate) fn recheck<'a>(
         // The saved plan's calls are already expanded and its statements rewritten, so those stages are skipped.
         let mut tables =
             planning.read_tables(Named { unqualified: None, ..named_in_plan(saved, &planning.profile) }, None).await?;
-        let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &planning.profile));
+        let programs = tables.program_texts();
+        let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &programs, &planning.profile));
         let analyses = analyze(&mut tables.catalog)?;
         let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
         decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await

@@ -5,9 +5,9 @@ use crate::ddl::ServerProfile;
 use crate::plan::Named;
 use crate::plan::facts::Unseen;
 
-/// Reads all stored programs from the first node that answers. `None` if the migration removes nothing that they could use.
+/// Reads all stored programs from the first node that answers. `None` if the migration runs none, and removes nothing that they use.
 pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerProfile) -> Option<Programs> {
-    if !named.takes {
+    if !named.takes && !named.changes_rows {
         return None;
     }
     let mut why = None;

@@ -4,9 +4,10 @@ use super::tables::KnownTables;
 use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Reason;
-use crate::engine::usage::{Digests, digests, known, needles};
+use crate::engine::usage::{Digests, digests, needles};
 use crate::plan::{Analysis, taken};
 use crate::reason_code;
+use crate::usage::known_columns;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
 /// Conditions of a roll that say what no query may use meanwhile.
@@ -58,7 +59,7 @@ pub(super) async fn annotate(
     if digests.places.is_empty() {
         return;
     }
-    let known = known(&seen.before);
+    let known = known_columns(&seen.before);
     for (analysis, (wanted, takes)) in analyses.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
         let home = analysis.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
         let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);

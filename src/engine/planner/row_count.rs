@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crate::cluster::{Connector, Node, Session, quote_name};
-use crate::dml::written_rows;
+use crate::dml::{without_limit, written_rows};
 use crate::engine::scratch::session;
 use crate::plan::facts::TableName;
-use crate::plan::{Analysis, ONE_TRANSACTION, StatementRole, beyond_reading};
+use crate::plan::{Analysis, Deletion, ONE_TRANSACTION, StatementRole, beyond_reading};
 use crate::sql::Dialect;
 
 /// Whether EXPLAIN expects a row change to examine at most `most` rows. EXPLAIN evaluates functions, also those in views, so the
@@ -53,6 +53,21 @@ async fn writes_few(session: &mut Session, analysis: &Analysis, tables: &[TableN
     session.ask(&one_too_many, limit).await.is_ok_and(|rows| rows.is_empty())
 }
 
+/// How many rows a DELETE would remove now. It is only shown, so a count that takes long is given up.
+async fn count_deleted(
+    session: &mut Session,
+    analysis: &Analysis,
+    tables: &[TableName],
+    limit: Duration,
+) -> Option<u64> {
+    const PATIENCE: Duration = Duration::from_secs(2);
+    let query = written_rows(&analysis.source.sql, analysis.dialect)?;
+    if without_limit(&analysis.source.sql, analysis.dialect).is_some() || !only_reads(session, &query, tables).await {
+        return None;
+    }
+    session.ask(&format!("SELECT COUNT(*) FROM ({query}) deleted"), limit.min(PATIENCE)).await.ok()?.scalar().ok()?
+}
+
 /// Marks the row changes that touch few enough rows for one transaction. If the server cannot tell, because the migration has yet
 /// to create an object, the table's size decides.
 pub(super) async fn count_rows(
@@ -84,6 +99,10 @@ pub(super) async fn count_rows(
         analysis.backfill.few = looks_at_few(session, &analysis.source.sql, &tables, most).await
             || analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
                 && writes_few(session, analysis, &tables, limit).await;
+        if let Some(deletion) = analysis.backfill.deletes.take() {
+            let rows = count_deleted(session, analysis, &tables, limit).await;
+            analysis.backfill.deletes = Some(Deletion { rows, ..deletion });
+        }
     }
     if let Some(session) = session {
         session.close().await;

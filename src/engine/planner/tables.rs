@@ -13,6 +13,7 @@ use crate::engine::scratch::implicit_keys;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen};
 use crate::plan::{Amount, Named};
+use crate::usage::Program;
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope, compare};
 
 pub(super) struct KnownTables {
@@ -27,8 +28,14 @@ pub(super) struct KnownTables {
     pub(super) findings: Vec<Finding>,
     /// The schema model before the first statement.
     pub(super) before: Catalog,
-    /// The views, triggers, routines and events, where a statement takes something away that they may name.
+    /// The views, triggers, routines and events, where a statement changes rows, or takes something away that they may name.
     pub(super) programs: Option<Programs>,
+}
+
+impl KnownTables {
+    pub(super) fn program_texts(&self) -> Vec<Program> {
+        self.programs.as_ref().map(|programs| programs.all.clone()).unwrap_or_default()
+    }
 }
 
 /// How long a lagging node may take to catch up before its definitions count as different.
@@ -87,6 +94,10 @@ pub(super) async fn read_tables(
     let Some((_, reference)) = snapshots.shown.first() else { return seen };
     for (object, definition) in &reference.objects {
         let Definition::Known { sql, .. } = definition else { continue };
+        // The Sequence engine shows its tables, such as `seq_1_to_10`, even in a database that does not exist.
+        if seen.catalog.all_databases && !seen.catalog.databases.contains_key(&object.database) {
+            continue;
+        }
         if matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View) {
             let statement = crate::ddl::parse(sql, seen.catalog.settings.dialect);
             seen.catalog.apply(&statement, sql, Some(&object.database));

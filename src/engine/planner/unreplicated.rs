@@ -6,17 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Choices;
 use super::tables::KnownTables;
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, Connector, Node, Session, programs, quote_name};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::Reason;
 use crate::ddl::ast::{BaseType, Kind};
-use crate::ddl::model::{Column, Lookup, Table};
-use crate::engine::usage::known;
+use crate::ddl::model::{Column, Table};
 use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
 use crate::plan::{
     Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, against_wsrep_mode, is_unreplicated, not_replicated,
     zones_differ,
 };
-use crate::usage::{Program, lower};
+use crate::usage::{known_columns, lower};
 use crate::verify::SYSTEM_DATABASES;
 
 /// The reasons, by statement number, why statements would be refused or not replicate. `node` answers the queries.
@@ -46,8 +45,8 @@ pub(super) async fn obstacles(
     if !own_rows && !analyses.iter().any(|analysis| analysis.role == StatementRole::Rows || analysis.backfill.filled) {
         return Ok(found);
     }
-    let known = known(&seen.before);
-    let mut schema = SchemaSoFar::new(&seen.before, &programs_run(connector, node, seen, analyses).await?);
+    let known = known_columns(&seen.before);
+    let mut schema = SchemaSoFar::new(&seen.before, &seen.program_texts());
     // Tables that only programs name, and the statements that write to them.
     let mut elsewhere: BTreeMap<TableName, Vec<usize>> = BTreeMap::new();
     let mut compared = BTreeSet::new();
@@ -91,29 +90,6 @@ pub(super) async fn obstacles(
         }
     }
     Ok(found)
-}
-
-/// The existing stored programs, if a row change of the migration could run one; otherwise none.
-async fn programs_run(
-    connector: &Connector,
-    node: &Node,
-    seen: &KnownTables,
-    analyses: &[Analysis],
-) -> Result<Vec<Program>, ClusterError> {
-    let leads_on = |name: &TableName| {
-        let home = seen.before.databases.get(&name.database);
-        seen.before.table(Some(&name.database), &name.table) == Lookup::View
-            || home.is_some_and(|home| !home.programs.is_empty())
-    };
-    let mut writes = analyses.iter().filter(|analysis| analysis.role == StatementRole::Rows);
-    if !writes.any(|analysis| analysis.effect.kind != Kind::Dml || analysis.effect.tables.iter().any(leads_on)) {
-        return Ok(Vec::new());
-    }
-    let dialect = seen.before.settings.dialect;
-    match &seen.programs {
-        Some(read) => Ok(read.all.clone()),
-        None => Ok(connector.observe(node, async |session| programs(session, dialect).await).await?.all),
-    }
 }
 
 /// The existing tables whose rows a statement copies or converts into a replicated table.

@@ -222,6 +222,13 @@ fn calendar(pacing: &Pacing) -> Result<Option<Calendar>, Failure> {
     }
 }
 
+/// Whether the window is open at this moment, or there is none.
+pub(crate) fn is_open(pacing: &Pacing) -> bool {
+    let now = Timestamp::now();
+    let is_open = |calendar: Calendar| calendar.room_for(now, 0.0).is_some_and(|opening| opening.from <= now);
+    calendar(pacing).ok().flatten().is_none_or(is_open)
+}
+
 /// The pacing [`findings`] for a schema change. A refused plan has no steps, and so no findings.
 pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connector) -> Result<Vec<Finding>, Failure> {
     if *pacing == Pacing::default() || plan.passes.is_empty() {

@@ -10,8 +10,8 @@ use crate::ddl::{
 use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
-    DataCheck, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet, ScratchResult, ShadowColumn,
-    StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
+    DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet, ScratchResult,
+    ShadowColumn, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
 };
 use crate::sql::Dialect;
 
@@ -32,8 +32,8 @@ pub struct Analysis {
     pub columns: Vec<String>,
     pub role: StatementRole,
     pub backfill: RowChangeFacts,
-    /// Notes on how the timeouts that the statement sets (`max_statement_time`, `lock_wait_timeout`) are treated.
-    pub limits: Vec<Reason>,
+    /// Notes for the plan: how the timeouts that the statement sets are treated, and which errors clients get until it has run.
+    pub notes: Vec<Reason>,
     pub methods: MethodFacts,
     /// The algorithm and lock that the server will use, according to the rules.
     pub judgement: Judgement,
@@ -68,6 +68,8 @@ pub struct Analysis {
 pub struct DataConcerned {
     /// The tables that hold the affected rows before the migration, whose sizes set the cost. `None`: no rows, or unknown.
     pub weighs: Option<Vec<TableName>>,
+    /// The present tables from which earlier statements insert rows into the statement's table, each with that statement's number.
+    pub filled_from: Vec<(usize, TableName)>,
     /// The databases that the statement drops.
     pub drops: Vec<String>,
     /// The statement's table is created by this plan, and inherits no existing rows.
@@ -102,6 +104,7 @@ pub struct RowChangeFacts {
     pub seeds_ids: bool,
     /// The statement is CREATE TABLE .. SELECT, which fills the table in one transaction.
     pub filled: bool,
+    pub deletes: Option<Deletion>,
     /// The client writes that triggers must record or fence before this statement.
     pub watches: Vec<WantedWatch>,
 }

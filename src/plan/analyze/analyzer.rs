@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::data_loss;
 use super::dependents::columns;
 use super::input::Input;
+use super::name_gaps::NameGaps;
 use super::named_objects::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
 use super::new_triggers::NewTriggers;
 use super::row_origin::Origins;
@@ -19,17 +20,18 @@ use crate::ddl::{
     rollback, rolling, split, without_effect,
 };
 use crate::dml::{Change, Routine, SessionUse, Verb, change};
-use crate::plan::backfill::{self, RowHistory, Transactions};
+use crate::plan::backfill::{self, Protection, RowHistory, Transactions};
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
 use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
-    Analysis, DataCheck, DataConcerned, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, PartOf,
+    Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, PartOf,
     RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect, StatementRole,
     StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, role,
     table_copy,
 };
 use crate::sql::{Dialect, Position};
+use crate::usage::Program;
 
 impl Analysis {
     /// Records the tables, privileges and likely size of a row change.
@@ -46,6 +48,16 @@ impl Analysis {
         self.data.weighs = Some(if adds && !read.is_empty() { read } else { changed });
         self.backfill.lists = change.lists;
         self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
+    }
+
+    fn take_protection(&mut self, Protection { watches, only_where, undermined }: Protection) {
+        self.backfill.watches = watches;
+        let Some(RowWork { parts, .. }) = &mut self.backfill.rows else { return };
+        if let Some(table) = undermined.filter(|_| parts.is_some()) {
+            self.backfill.whole = Some(format!("its own triggers or cascades change {table}, which it reads"));
+            *parts = None;
+        }
+        parts.iter_mut().for_each(|parts| parts.only_where.clone_from(&only_where));
     }
 }
 
@@ -93,6 +105,7 @@ pub(crate) struct StatementAnalyzer<'c> {
     changed: BTreeSet<TableName>,
     origins: Origins,
     history: RowHistory,
+    name_gaps: NameGaps,
     procedures: Procedures,
     functions: ConstantFunctions,
     triggers: NewTriggers,
@@ -100,7 +113,7 @@ pub(crate) struct StatementAnalyzer<'c> {
 }
 
 impl<'c> StatementAnalyzer<'c> {
-    pub(crate) fn new(catalog: &'c mut Catalog, profile: &ServerProfile) -> Self {
+    pub(crate) fn new(catalog: &'c mut Catalog, programs: &[Program], profile: &ServerProfile) -> Self {
         Self {
             part_of: PartOf { written: 0, number: 1, of: 1 },
             analyses: Vec::new(),
@@ -113,7 +126,8 @@ impl<'c> StatementAnalyzer<'c> {
             transactions: Transactions::default(),
             changed: BTreeSet::new(),
             origins: Origins::default(),
-            history: RowHistory::new(catalog.clone()),
+            name_gaps: NameGaps::default(),
+            history: RowHistory::new(catalog.clone(), programs),
             procedures: Procedures::default(),
             functions: ConstantFunctions::default(),
             triggers: NewTriggers::default(),
@@ -154,6 +168,17 @@ impl<'c> StatementAnalyzer<'c> {
         let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
         match analysis.role {
             StatementRole::Rows => self.follow_rows(&mut analysis, routine),
+            StatementRole::Change => {
+                let (index, tables) = (analysis.index, &analysis.effect.names);
+                analysis.notes.extend(self.name_gaps.follow(index, tables, self.history.today(), self.catalog));
+                if let Body::CreateTable(create) = &tree.body
+                    && let Some(CreateSource::Query(query)) = &create.source
+                    // With this ending the statement only makes the table, for an INSERT that follows.
+                    && !text.ends_with(" LIMIT 0")
+                {
+                    self.history.filled(&analysis, query.of(text), self.catalog);
+                }
+            }
             StatementRole::Session => steps.push(self.step(&tree, text, dialect, database)),
             StatementRole::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
             _ => {}
@@ -187,11 +212,16 @@ impl<'c> StatementAnalyzer<'c> {
         let rows = name.map_or(Rows::Unknown, |name| self.origins.of(name, database, self.catalog));
         let read = read_by(tree, text, database, dialect);
         let weighs = self.weighs(tree, database, read.as_deref());
+        // Removing the rows costs so little that only the run's own look at the table counts them.
+        let works_on_rows =
+            |_: &&ObjectName| !matches!(tree.kind, Kind::DropTable | Kind::TruncateTable | Kind::CreateTable);
+        let filled_from =
+            name.filter(works_on_rows).map(|name| self.origins.inserted(name, database)).unwrap_or_default();
         let applied = self.catalog.run(tree, text, database, &self.profile);
         let judgement = self.judge(written, &applied);
         let watches = match role {
             StatementRole::Change => {
-                self.history.schema(self.analyses.len() + 1, tree, &applied, database, self.catalog)
+                self.history.schema(self.analyses.len() + 1, (tree, text, dialect), &applied, database, self.catalog)
             }
             _ => Vec::new(),
         };
@@ -205,6 +235,7 @@ impl<'c> StatementAnalyzer<'c> {
         let (drops, keeps, not_kept) = (databases_dropped(tree), Keeps::by(&applied), None);
         let data = DataConcerned {
             weighs,
+            filled_from,
             drops,
             fresh,
             empty,
@@ -307,7 +338,7 @@ impl<'c> StatementAnalyzer<'c> {
             dependents: Vec::new(),
             part_of: self.part_of,
             inlined: None,
-            limits: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
+            notes: limits(if let Body::Set(settings) = &tree.body { settings } else { &tree.set_statement }),
             mentions: mentions(tree, text, database, dialect),
             role,
         }
@@ -363,9 +394,20 @@ impl<'c> StatementAnalyzer<'c> {
             routine,
             ..RowWork::default()
         });
-        self.history.rows(analysis, change.as_ref(), self.catalog);
+        let protection = self.history.rows(analysis, change.as_ref(), self.catalog);
+        analysis.take_protection(protection);
         if let Some(change) = &change {
             analysis.take_rows(change, database);
+            let has_rows = |it: &Deletion| {
+                matches!(self.origins.at(Some(&it.table.database), &it.table.table, self.catalog), Rows::In(..))
+            };
+            analysis.backfill.deletes = Deletion::of(change, analysis).filter(has_rows);
+            if change.verb.inserts() && !change.lists {
+                let read = backfill::tables(change.named.get(1..).unwrap_or_default(), database);
+                for table in &analysis.effect.names {
+                    self.origins.insert(analysis.index, table, &read, self.catalog);
+                }
+            }
             analysis.backfill.seeds_ids = analysis.effect.names.iter().any(|table| self.seeds_ids(change, table));
             self.changed.extend(backfill::tables(&change.changed, database));
         }

@@ -6,6 +6,7 @@ pub(crate) mod data_loss;
 pub(crate) mod dependents;
 pub(crate) mod idempotence;
 pub(crate) mod input;
+pub(crate) mod name_gaps;
 pub(crate) mod named_objects;
 pub(crate) mod new_triggers;
 pub(crate) mod rehearsal;

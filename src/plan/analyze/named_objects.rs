@@ -21,6 +21,8 @@ pub struct Named {
     pub dropped: BTreeSet<String>,
     /// A statement removes or renames something that views, triggers or routines may refer to.
     pub takes: bool,
+    /// A statement changes rows, so it may run triggers, routines and views.
+    pub changes_rows: bool,
     /// The first columns of new keys, and renamed columns, in lower case. They may affect the implicit key of a foreign key.
     pub key_columns: BTreeSet<String>,
 }
@@ -54,6 +56,7 @@ impl Named {
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
         self.takes |= takes(&tree, text);
+        self.changes_rows |= is_of_rows;
         self.key_columns.extend(key_columns(&tree));
     }
 }

@@ -62,6 +62,8 @@ impl Rows {
 pub(crate) struct Origins {
     /// By qualified name in lower case. A table that is not here was not touched yet.
     moved: BTreeMap<String, Rows>,
+    /// By the same names: each INSERT .. SELECT into the table by its number, with a present table that it reads.
+    inserted: BTreeMap<String, Vec<(usize, TableName)>>,
 }
 
 impl Origins {
@@ -80,6 +82,29 @@ impl Origins {
             Lookup::Absent => Rows::Nowhere,
             found => Rows::In(TableName::new(database.unwrap_or_default(), table), found.table().map(Arc::clone)),
         }
+    }
+
+    /// Tracks statement number `index`, which inserts rows of the tables `read` into `table`.
+    pub(crate) fn insert(&mut self, index: usize, table: &TableName, read: &[TableName], catalog: &Catalog) {
+        let mut sources = Vec::new();
+        for TableName { database, table } in read {
+            let present = match self.at(Some(database), table, catalog) {
+                // A table of the Sequence engine is in no catalog.
+                Rows::Nowhere if table.starts_with("seq_") => vec![TableName::new(database, table)],
+                rows => rows.tables().unwrap_or_default(),
+            };
+            let inserted = self.inserted.get(&key_of(Some(database), table)).into_iter().flatten();
+            sources.extend(present.into_iter().chain(inserted.map(|(_, source)| source.clone())));
+        }
+        sources.sort();
+        sources.dedup();
+        let inserted = self.inserted.entry(key_of(Some(&table.database), &table.table)).or_default();
+        inserted.extend(sources.into_iter().map(|source| (index, source)));
+    }
+
+    /// The INSERT .. SELECTs into a table so far, each with a present table that it reads.
+    pub(crate) fn inserted(&self, name: &ObjectName, database: Option<&str>) -> Vec<(usize, TableName)> {
+        self.inserted.get(&key(name, database)).cloned().unwrap_or_default()
     }
 
     /// Remembers where the rows of the tables are that a statement is about to touch.
@@ -107,6 +132,7 @@ impl Origins {
                     _ => Rows::Nowhere,
                 };
                 self.moved.insert(key(&create.table, database), rows);
+                self.inserted.remove(&key(&create.table, database));
             }
             Body::Drop(drop) if tree.kind == Kind::DropTable => {
                 for name in &drop.names {
@@ -143,6 +169,8 @@ impl Origins {
         if let Some(rows) = self.moved.insert(key(from, database), Rows::Nowhere) {
             self.moved.insert(key(to, database), rows);
         }
+        let inserted = self.inserted.remove(&key(from, database)).unwrap_or_default();
+        self.inserted.insert(key(to, database), inserted);
     }
 
     fn move_partition(&mut self, op: &PartitionOp, table: &ObjectName, database: Option<&str>) {

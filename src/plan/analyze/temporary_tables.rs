@@ -87,7 +87,8 @@ mod tests {
         let before =
             Catalog::from_dump("USE d; CREATE TABLE a (n INT); CREATE TABLE b (n INT)", profile.settings.clone());
         let texts = [Text::new("-e", "CREATE TEMPORARY TABLE tmp (n INT); DROP TABLE a, b")];
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let analyzer =
+            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
         let parts = Replacements::from([(2, vec!["DROP TABLE a".to_owned(), "DROP TABLE b".to_owned()])]);
         let analyses = analyzer.analyze(&mut before.clone(), &parts).unwrap().statements;
         assert_eq!(instead(&analyses, &before)[&2], ["DROP TABLE a", "DROP TABLE b", "DROP TABLE IF EXISTS `d`.`tmp`"]);

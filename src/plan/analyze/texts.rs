@@ -9,6 +9,7 @@ use crate::ddl::{Reason, ServerProfile};
 use crate::migration::{Direction, FileSummary, Framework, Run, Runs, Text, Unreadable};
 use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
 use crate::sql::{self, Position};
+use crate::usage::Program;
 
 /// The limit on a plan's statements: each takes some kilobytes of memory, however short it is.
 const MOST_STATEMENTS: usize = 100_000;
@@ -23,6 +24,8 @@ pub struct Analyzer<'a> {
     pub database: Option<&'a str>,
     /// The server that is to run them.
     pub profile: &'a ServerProfile,
+    /// The views, triggers and routines that exist before the first statement, as far as they are known.
+    pub programs: &'a [Program],
 }
 
 impl Analyzer<'_> {
@@ -31,7 +34,7 @@ impl Analyzer<'_> {
     /// # Errors
     /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is not SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
-        let mut analyzer = StatementAnalyzer::new(catalog, self.profile);
+        let mut analyzer = StatementAnalyzer::new(catalog, self.programs, self.profile);
         let files = self.each(instead, |input| analyzer.statement(input))?;
         Ok(Analyses { statements: analyzer.end(), files })
     }
@@ -157,8 +160,13 @@ fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
 }
 
 /// Analyzes the statements of an existing plan again. Each is judged on `catalog`, and then applied to it.
-pub(crate) fn reanalyze(plan: &Plan, catalog: &mut Catalog, profile: &ServerProfile) -> Vec<Analysis> {
-    let mut analyzer = StatementAnalyzer::new(catalog, profile);
+pub(crate) fn reanalyze(
+    plan: &Plan,
+    catalog: &mut Catalog,
+    programs: &[Program],
+    profile: &ServerProfile,
+) -> Vec<Analysis> {
+    let mut analyzer = StatementAnalyzer::new(catalog, programs, profile);
     each_of(plan, profile, |input| analyzer.statement(input));
     analyzer.end()
 }
@@ -216,7 +224,7 @@ pub(crate) fn analyzed(
     profile: &ServerProfile,
 ) -> Vec<Analysis> {
     let texts = [Text::new("-e", sql)];
-    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile };
+    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile, programs: &[] };
     analyzer.analyze(catalog, &Replacements::new()).unwrap().statements
 }
 
@@ -238,7 +246,8 @@ mod tests {
             ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
         ] {
             let texts = [Text::new("-e", sql)];
-            let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+            let analyzer =
+                Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
             let named = analyzer.named().unwrap().tables;
             assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
             let analyses = analyzed(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();

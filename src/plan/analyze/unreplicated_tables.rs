@@ -6,10 +6,10 @@ use crate::ddl::ast::{Body, Kind};
 use crate::ddl::model::{Catalog, Table, engine_name};
 use crate::ddl::{Reason, parse};
 use crate::dml::Verb;
+use crate::plan::backfill::footprint::{Footprint, StoredPrograms};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, StatementRole};
 use crate::usage::{Known, Program, Reading, Uses, lower, uses};
-use crate::verify::ObjectKind;
 
 /// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
 const SAME_EVERYWHERE: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
@@ -25,13 +25,13 @@ pub(crate) fn is_unreplicated(engine: &str) -> bool {
 /// The schema as the statements so far leave it.
 pub(crate) struct SchemaSoFar {
     catalog: Catalog,
-    programs: Vec<Program>,
+    programs: StoredPrograms,
 }
 
 impl SchemaSoFar {
     /// `programs` are the views, triggers and routines of today, where they matter.
     pub(crate) fn new(before: &Catalog, programs: &[Program]) -> Self {
-        Self { catalog: before.clone(), programs: programs.to_vec() }
+        Self { catalog: before.clone(), programs: StoredPrograms::new(programs) }
     }
 
     /// Applies a statement's changes to the tables and stored programs.
@@ -45,22 +45,7 @@ impl SchemaSoFar {
         self.catalog.apply(&tree, &analysis.source.sql, database);
         // Prefer the analysis's definition of the table, because it took the session's settings into account.
         analysis.after.iter().for_each(|after| self.catalog.insert(after.clone()));
-        let named = |program: &Program| {
-            let name = lower(&TableName::new(&program.object.database, &program.object.name));
-            analysis.effect.names.first().is_some_and(|first| lower(first) == name)
-        };
-        match analysis.effect.kind {
-            Kind::DropTrigger => self.programs.retain(|one| one.on.is_none() || !named(one)),
-            Kind::DropTable => {
-                self.programs
-                    .retain(|one| one.on.as_ref().is_none_or(|(table, _)| !analysis.effect.tables.contains(table)));
-            }
-            _ => {}
-        }
-        if let Some(made) = Program::made(&tree, &analysis.source.sql, database, analysis.dialect) {
-            self.programs.retain(|one| one.object != made.object);
-            self.programs.push(made);
-        }
+        self.programs.follow(&tree, &analysis.source.sql, database, analysis.dialect);
     }
 
     /// The current definition of a table, if the migration names it.
@@ -71,25 +56,13 @@ impl SchemaSoFar {
     /// The tables that a change of rows writes to: by itself, and through views, triggers and routines.
     pub(crate) fn written_by(&self, analysis: &Analysis, known: &Known) -> BTreeSet<TableName> {
         let mut found: BTreeSet<TableName> = analysis.effect.names.iter().cloned().collect();
-        if self.programs.is_empty() {
-            return found;
-        }
         let reading = Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known };
         let mut all =
             if analysis.source.sql.len() > LONGEST { Uses::default() } else { uses(&analysis.source.sql, &reading) };
         if all.written.is_empty() {
             all.written.extend(analysis.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }
-        let mut waiting: Vec<&Program> = self.programs.iter().collect();
-        while let Some(at) = waiting.iter().position(|program| is_run_by(program, &all)) {
-            let program = waiting.swap_remove(at);
-            let mut more = program.uses(known);
-            if program.object.kind == ObjectKind::View {
-                let verbs = all.written.iter().filter(|(table, _)| *table == name_of(program));
-                more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
-            }
-            all.add(more);
-        }
+        let all = Footprint::of(all, &self.programs, &self.catalog, known).uses;
         let direct: BTreeSet<TableName> = found.iter().map(lower).collect();
         found.extend(all.written.into_iter().map(|(table, _)| table).filter(|table| !direct.contains(table)));
         found
@@ -104,18 +77,6 @@ impl SchemaSoFar {
         let set = set.map(|one| one.value.of(&analysis.source.sql).trim().trim_matches(['\'', '"']));
         let engine = written.or(set).map_or_else(|| self.catalog.settings.engine.clone(), engine_name);
         (!create.temporary).then_some(engine)
-    }
-}
-
-fn name_of(program: &Program) -> TableName {
-    lower(&TableName::new(&program.object.database, &program.object.name))
-}
-
-fn is_run_by(program: &Program, used: &Uses) -> bool {
-    match (&program.on, program.object.kind) {
-        (Some((table, verb)), _) => used.written.contains(&(lower(table), *verb)),
-        (None, ObjectKind::View) => used.written.iter().any(|(table, _)| *table == name_of(program)),
-        (None, _) => used.routines.contains(&name_of(program)),
     }
 }
 

@@ -9,13 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::footprint::Footprint;
 use super::wanted_watches::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::dml::{Chunks, UpdateShape, Verb};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Replay, ReplayedUpdate};
 use crate::sql::quote_name;
-use crate::usage::{Thing, Uses};
 
 /// The columns that the migration has added.
 type Added = BTreeMap<ColumnName, Column>;
@@ -33,7 +33,11 @@ pub(super) struct RowChange {
     pub(super) tables: Vec<TableName>,
     /// The columns that an UPDATE sets. Empty: the statement may write any column.
     pub(super) sets: BTreeSet<String>,
-    pub(super) reads: Uses,
+    /// An UPDATE or DELETE of one table, in which no row depends on another row of that table, and that writes nothing else.
+    pub(super) is_row_local: bool,
+    /// An INSERT or REPLACE of the rows of a query.
+    pub(super) copies_rows: bool,
+    pub(super) footprint: Footprint,
     /// Set for an UPDATE that can run on single rows.
     pub(super) backfill: Option<Backfill>,
     /// The number of the schema change after which this statement cannot be replayed, and how to replay it until then.
@@ -46,7 +50,7 @@ impl RowChange {
     }
 
     pub(super) fn reads(&self, (table, column): &ColumnName) -> bool {
-        self.reads.of(&Thing::column(table, column)).is_some()
+        self.footprint.reads(table, Some(column)).is_some()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -121,8 +125,6 @@ pub(super) fn filled(changes: &[RowChange], added: &Added, place: &ColumnName) -
     let sets = |at: &usize| changes[*at].places().any(|set| set == *place);
     let chain: BTreeSet<usize> = (0..changes.len()).filter(sets).collect();
     let mut catch_up = match added.get(place) {
-        // Clients do not know the added column, so their rows get its default and are never NULL.
-        Some(column) if column.default != ColumnDefault::Null => return None,
         Some(_) => replayed(changes, added, *chain.first()?).1?,
         None => {
             let backfills = backfills(changes, &chain, &BTreeSet::from([place.clone()]))?;
@@ -178,7 +180,7 @@ fn backfills<'a>(
 
 /// Whether `later` has changed what a backfill reads or sets.
 fn is_outdated(wrote: &RowChange, later: &RowChange) -> bool {
-    let is_read = |table: &TableName| wrote.reads.of(&Thing::Table(table.clone())).is_some();
+    let is_read = |table: &TableName| wrote.footprint.reads(table, None).is_some();
     match later.verb {
         None => true,
         Some(Verb::Update) if later.sets.is_empty() => later.tables.iter().any(is_read),
@@ -253,7 +255,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
 }
 
 /// The initial value that an added column has in existing rows, as a literal.
-fn first_value(column: &Column) -> Option<String> {
+pub(super) fn first_value(column: &Column) -> Option<String> {
     match &column.default {
         ColumnDefault::None if column.nullable || column.generated.is_some() || column.auto_increment => None,
         ColumnDefault::None => match &column.data_type.base {

@@ -1,71 +1,63 @@
-//! The row changes of a migration so far, and what a later schema change takes away from them.
+//! The row changes of a migration so far, and the protection that they need from what follows them.
 //!
-//! Clients write while a backfill runs, and after it. Where its source goes away, or its target becomes NOT NULL, these writes are watched.
+//! Clients write while a backfill runs, and after it. Each such write must end as if it had come before the migration, or after
+//! it. So everything that a row change reads is watched until a later statement has removed it, unless `safe_pairs` lists the pair.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::catch_up::{Backfill, CatchUp, ColumnName, RowChange, changed, filled, is_not_default, replayed};
+use super::footprint::{Footprint, StoredPrograms};
+use super::removals::{Removed, Renames, removed_by};
+use super::safe_pairs::is_safe;
+use super::targets::Unfilled;
 use super::transactions::tables;
-use super::wanted_watches::{Purpose, WantedWatch, Writes};
-use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
-use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table, same_name};
-use crate::dml::{Change, UpdateShape, Verb};
+use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
+use crate::ddl::ast::{Kind, Statement};
+use crate::ddl::model::{Applied, Catalog, Column, ColumnDefault, Lookup};
+use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
-use crate::usage::{Known, Reading, Thing, Use, Uses, lower, uses};
+use crate::sql::{Dialect, abridged, quote_name};
+use crate::usage::{Program, Reading, Use, Uses, known_columns, lower, uses};
 
-/// The row changes so far, and the columns that the migration has added. Names are in lower case.
+/// The row changes so far, and what the migration has made of the schema. Names are in lower case.
 #[derive(Clone, Debug)]
 pub(crate) struct RowHistory {
     /// The schema before the migration, which is the one that clients know.
     today: Catalog,
     /// The original spelling of each lower-case table name, because a server may be case-sensitive.
     written: BTreeMap<TableName, TableName>,
+    programs: StoredPrograms,
+    renames: Renames,
     changes: Vec<RowChange>,
     /// Columns that no client knows, as they were when they were added.
     added: BTreeMap<ColumnName, Column>,
+    unfilled: Unfilled,
 }
 
-/// A table or column that a schema change drops, empties or renames.
-#[derive(Clone, Debug)]
-struct Removed {
-    table: TableName,
-    /// The removed column; `None` where the whole table is removed.
-    column: Option<Column>,
-    /// The data is destroyed, or another object takes over the name. False for a plain rename.
-    for_good: bool,
-    /// A table or column of the same name exists after the statement.
-    is_replaced: bool,
-}
-
-impl Removed {
-    /// Whether the row change `wrote` has derived values from the removed table or column.
-    fn is_source_of(&self, wrote: &RowChange) -> bool {
-        let is_own = wrote.tables.contains(&self.table);
-        match (&self.column, wrote.verb) {
-            (_, None | Some(Verb::Delete)) => false,
-            // A `SELECT *` copy does not count when only a column is dropped: it is a backup.
-            (Some(column), _) => {
-                wrote.reads.of(&Thing::column(&self.table, &column.name)).is_some_and(|how| how != Use::All)
-            }
-            // A backfill within the table itself counts only for a rename, where its rows live on.
-            (None, _) if is_own => !self.for_good && !wrote.reads.columns.is_empty(),
-            (None, _) => wrote.reads.of(&Thing::Table(self.table.clone())).is_some(),
-        }
-    }
-
-    fn is_named_by(&self, wrote: &RowChange) -> bool {
-        match &self.column {
-            Some(column) => wrote.names(&(self.table.clone(), column.name.to_lowercase())),
-            None => wrote.tables.contains(&self.table) || wrote.reads.of(&Thing::Table(self.table.clone())).is_some(),
-        }
-    }
+/// What a row change needs so that no write of a client is lost.
+#[derive(Default)]
+pub(crate) struct Protection {
+    pub(crate) watches: Vec<WantedWatch>,
+    /// A condition that leaves out the rows in which a client has written the statement's target.
+    pub(crate) only_where: Option<String>,
+    /// A table that the statement reads, and that its own triggers or cascades change. Later chunks would see other rows there.
+    pub(crate) undermined: Option<TableName>,
 }
 
 impl RowHistory {
-    /// `today` is the schema before the migration.
-    pub(crate) fn new(today: Catalog) -> Self {
-        Self { today, written: BTreeMap::new(), changes: Vec::new(), added: BTreeMap::new() }
+    /// `today` and `programs` are the schema before the migration.
+    pub(crate) fn new(today: Catalog, programs: &[Program]) -> Self {
+        let names = today.tables().filter_map(|table| Some(TableName::new(table.database.as_ref()?, &table.name)));
+        Self {
+            written: names.map(|name| (lower(&name), name)).collect(),
+            today,
+            programs: StoredPrograms::new(programs),
+            renames: Renames::default(),
+            changes: Vec::new(),
+            added: BTreeMap::new(),
+            unfilled: Unfilled::default(),
+        }
     }
 
     /// The schema before the migration, which is the one that clients know.
@@ -79,42 +71,158 @@ impl RowHistory {
 
     /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
     fn is_theirs(&self, table: &TableName, column: Option<&str>) -> bool {
-        let table = self.as_written(table);
+        let Some(table) = self.written.get(table) else { return false };
         match self.today.table(Some(&table.database), &table.table) {
             Lookup::Known(known) => known.incomplete || column.is_none_or(|column| known.column(column).is_some()),
-            Lookup::Absent => false,
-            _ => true,
+            Lookup::Absent | Lookup::View | Lookup::Sequence => false,
+            Lookup::Unknown => true,
         }
     }
 
-    /// Records a row change. `catalog` is the schema on which it runs.
-    pub(crate) fn rows(&mut self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) {
-        let database = analysis.source.database.as_deref();
-        let named = change.map(|change| tables(&change.named, database)).unwrap_or_default();
-        let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
+    /// Records a row change, and returns its protection. `catalog` is the schema on which it runs.
+    pub(crate) fn rows(&mut self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> Protection {
+        let named = change.map(|change| tables(&change.named, analysis.source.database.as_deref())).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
-        let table =
-            |name: &TableName| catalog.table(Some(&name.database), &name.table).table().filter(|it| !it.incomplete);
-        let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
-        let known: Known = named.iter().filter_map(|name| Some((lower(name), columns(table(name)?)))).collect();
-        let shape = change.and_then(|change| UpdateShape::of(change, &analysis.source.sql, analysis.dialect));
-        let reading = Reading { dialect: analysis.dialect, database, known: &known };
-        let reads = match (change, &shape) {
-            (Some(change), _) if change.lists => Uses::default(),
-            (_, Some(shape)) => uses(&shape.reads, &reading),
-            _ => uses(&crate::sql::abridged(&analysis.source.sql, analysis.dialect), &reading),
+        let new = self.row_change(analysis, change, catalog);
+        let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+        let is_read = |name: &&TableName| {
+            let is_changed = new.footprint.side_effects.iter().any(|(table, _)| *table == lower(name));
+            is_changed && !new.tables.contains(&lower(name))
         };
-        let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
-        let own = changed.first().and_then(table);
-        self.changes.push(RowChange {
+        let undermined = named.iter().find(is_read).cloned();
+        let parts = parts.filter(|_| undermined.is_none());
+        let only_where = parts.and_then(|parts| self.unfilled.still_unwritten(&new, parts.shown.as_deref()));
+
+        let mut watches = self.before_removal(analysis.index, &self.overwritten_by(&new, catalog), Some(&new));
+        watches.extend(self.of_target(&new, only_where.is_some()));
+        watches.extend(parts.and_then(|parts| self.of_key(analysis.index, parts)));
+        self.unfilled.follow(&new);
+        self.changes.push(new);
+        Protection { watches, only_where, undermined }
+    }
+
+    fn row_change(&self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> RowChange {
+        let (sql, dialect, database) = (&analysis.source.sql, analysis.dialect, analysis.source.database.as_deref());
+        let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
+        let shape = change.and_then(|change| UpdateShape::of(change, sql, dialect));
+        let known = known_columns(catalog);
+        let reading = Reading { dialect, database, known: &known };
+        let mut directly = uses(&abridged(sql, dialect), &reading);
+        // The columns that a statement only sets or lists are not read.
+        let written = std::mem::take(&mut directly.written);
+        match (change, &shape) {
+            (Some(change), _) if change.lists && change.named.len() < 2 => {
+                directly = Uses { routines: directly.routines, ..Uses::default() };
+            }
+            (_, Some(shape)) => directly = uses(&shape.reads, &reading),
+            _ => {}
+        }
+        let is_routine = analysis.backfill.rows.as_ref().is_some_and(|rows| rows.routine.is_some());
+        let verbs: &[Verb] = match change.map(|change| change.verb) {
+            _ if is_routine => &[Verb::Insert, Verb::Update, Verb::Delete],
+            Some(Verb::Replace) => &[Verb::Insert, Verb::Delete],
+            Some(Verb::Insert) => &[Verb::Insert],
+            Some(Verb::Update) => &[Verb::Update],
+            Some(Verb::Delete) => &[Verb::Delete],
+            None => &[],
+        };
+        directly.written = written;
+        directly.written.extend(changed.iter().flat_map(|table| verbs.iter().map(|verb| (lower(table), *verb))));
+        let mut footprint = Footprint::of(directly, &self.programs, catalog, &known);
+        // The statements of a block are not followed, and neither is what cannot be parsed.
+        if change.is_none() || is_routine && analysis.effect.kind != Kind::Call {
+            footprint.opaque.extend(database.map(str::to_lowercase));
+        }
+        let own = changed.first().and_then(|name| catalog.table(Some(&name.database), &name.table).table());
+        let is_row_local = |change: &Change| {
+            !is_routine && !change.verb.inserts() && !change.reads_its_own(database) && changed.len() == 1
+        };
+        RowChange {
             statement: analysis.index,
             verb: change.map(|change| change.verb),
             tables: changed.iter().map(lower).collect(),
-            sets,
-            reads,
-            backfill: shape.zip(own).and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
+            sets: shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default(),
+            is_row_local: change.is_some_and(is_row_local) && footprint.side_effects.is_empty(),
+            copies_rows: change.is_some_and(|change| change.verb.inserts() && !change.lists),
+            footprint,
+            backfill: shape
+                .zip(own.filter(|own| !own.incomplete))
+                .and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
             ended: None,
-        });
+        }
+    }
+
+    /// Records the rows that CREATE TABLE .. SELECT copies into `table` by `query`.
+    pub(crate) fn filled(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
+        self.written.extend(analysis.mentions.iter().map(|name| (lower(name), name.clone())));
+        let known = known_columns(catalog);
+        let reading =
+            Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known: &known };
+        let tables: Vec<TableName> = analysis.effect.names.iter().map(lower).collect();
+        let mut directly = uses(query, &reading);
+        directly.written.extend(tables.iter().map(|table| (table.clone(), Verb::Insert)));
+        let change = RowChange {
+            statement: analysis.index,
+            verb: Some(Verb::Insert),
+            tables,
+            sets: BTreeSet::new(),
+            is_row_local: false,
+            copies_rows: true,
+            footprint: Footprint::of(directly, &self.programs, catalog, &known),
+            backfill: None,
+            ended: None,
+        };
+        self.unfilled.follow(&change);
+        self.changes.push(change);
+    }
+
+    /// The values and rows that a row change may overwrite or delete. An INSERT destroys nothing.
+    fn overwritten_by(&self, change: &RowChange, catalog: &Catalog) -> Vec<Removed> {
+        let column = |(table, name): ColumnName| {
+            let written = self.as_written(&table);
+            let column = catalog.table(Some(&written.database), &written.table).table().and_then(|it| it.column(&name));
+            Removed::in_place(table, column.cloned())
+        };
+        let is_by_columns = |write: &(TableName, Verb)| {
+            !change.sets.is_empty() && write.1 == Verb::Update && !change.footprint.side_effects.contains(write)
+        };
+        let destroying = change.footprint.uses.written.iter().filter(|write| write.1 != Verb::Insert);
+        let whole: BTreeSet<&TableName> =
+            destroying.filter(|write| !is_by_columns(write)).map(|(table, _)| table).collect();
+        let rows = whole.into_iter().map(|table| Removed::in_place(table.clone(), None));
+        change.places().map(column).chain(rows).collect()
+    }
+
+    /// The watch for a target that has taken over a name which clients know. They write there before the backfill has.
+    fn of_target(&self, change: &RowChange, skips_written_rows: bool) -> Option<WantedWatch> {
+        let table = change.tables.first().filter(|table| self.is_theirs(table, None))?;
+        let new_table = self.unfilled.created(table).filter(|_| change.copies_rows);
+        let is_theirs = |((table, column), _): &(&ColumnName, usize)| self.is_theirs(table, Some(column));
+        let new_column = self.unfilled.columns_of(change).find(is_theirs).filter(|_| change.verb == Some(Verb::Update));
+        let table = self.as_written(table);
+        let (from, what) = match (new_table, new_column) {
+            // No trigger can be made before its table.
+            (Some(created), _) => (created + 1, table.to_string()),
+            (_, Some(((_, column), added))) => (added, format!("`{column}` of {table}")),
+            _ => return None,
+        };
+        // Every write is fenced: one that computes from the empty target, or stores its first value, changes no column.
+        let (purpose, fenced) = (Purpose::Target { what, skips_written_rows }, Writes::all());
+        Some(WantedWatch { table, from, until: change.statement, purpose, fenced, replay: None })
+    }
+
+    /// The watch for a natural primary key. A row whose key a client changes would be passed by the chunks, or met twice.
+    fn of_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
+        let is_surrogate = matches!(parts.key.as_slice(), [only] if only.kind == KeyKind::Number);
+        let update = Some(changed(parts.key.iter().map(|column| &column.name)));
+        (!is_surrogate && self.is_theirs(&lower(&parts.table), None)).then(|| WantedWatch {
+            table: parts.table.clone(),
+            from: index,
+            until: index,
+            purpose: Purpose::Key,
+            fenced: Writes { update, ..Writes::default() },
+            replay: None,
+        })
     }
 
     /// Records schema change number `index`, and returns the client writes that triggers must watch until it runs. `after` is the
@@ -122,44 +230,68 @@ impl RowHistory {
     pub(crate) fn schema(
         &mut self,
         index: usize,
-        tree: &Statement,
+        (tree, text, dialect): (&Statement, &str, Dialect),
         applied: &Applied,
         home: Option<&str>,
         after: &Catalog,
     ) -> Vec<WantedWatch> {
-        let gone = self.gone(tree, applied, home, after);
+        let touched = tree.touched();
+        let named = touched.iter().filter_map(|name| Some(TableName::new(name.database_or(home)?, &name.name.value)));
+        self.written.extend(named.map(|name| (lower(&name), name)));
+        let removed = removed_by(tree, applied, home, after, self.written.values());
         let altered = Altered::of(applied, home);
         let mut watches = self.before_not_null(index, &altered.not_null);
-        self.end_backfills(index, &gone, &altered);
-        watches.extend(self.before_removal(index, &gone));
-        self.added.retain(|(table, column), _| {
-            let is_it = |gone: &Column| gone.name.eq_ignore_ascii_case(column);
-            !gone.iter().any(|gone| gone.table == *table && gone.column.as_ref().is_none_or(is_it))
-        });
-        self.note_added(tree, applied, home);
+        self.end_backfills(index, &removed, &altered);
+        watches.extend(self.before_removal(index, &removed, None));
+        for gone in &removed {
+            let is_it = |column: &str| gone.column_name().is_none_or(|name| name.eq_ignore_ascii_case(column));
+            self.added.retain(|(table, column), _| gone.table != *table || !is_it(column));
+            self.unfilled.forget(&gone.table, gone.column_name());
+        }
+        for (table, column) in altered.retyped.iter().chain(&altered.not_null) {
+            self.unfilled.forget(table, Some(column));
+        }
+        self.note_added(index, tree, applied, home);
+        self.renames.follow(index, tree, applied, home);
+        self.programs.follow(tree, text, home, dialect);
         watches
     }
 
     /// The watches for backfilled columns that become NOT NULL: rows that clients insert after the backfill would have NULL
     /// there.
     fn before_not_null(&self, until: usize, columns: &BTreeSet<ColumnName>) -> Vec<WantedWatch> {
-        let theirs = columns.iter().filter(|(table, _)| self.is_theirs(table, None));
+        // Clients do not know an added column, so their rows get its default.
+        let can_be_null =
+            |place: &&ColumnName| self.added.get(*place).is_none_or(|it| it.default == ColumnDefault::Null);
         let watch = |place: &ColumnName| {
-            let CatchUp { from, replay, .. } = filled(&self.changes, &self.added, place)?;
-            let is_null = || Some(format!("NEW.{} IS NULL", crate::sql::quote_name(&place.1)));
-            let writes = Writes { insert: is_null(), update: is_null(), delete: None };
-            let (table, fenced) = (self.as_written(&place.0), writes.clone());
-            Some(WantedWatch { table, from, until, purpose: Purpose::NotNull, fenced, replay: Some((writes, replay)) })
+            let may_set = |change: &&RowChange| {
+                let sets_it = change.sets.is_empty() || change.sets.contains(&place.1);
+                change.verb == Some(Verb::Update) && change.tables.contains(&place.0) && sets_it
+            };
+            let first = self.changes.iter().find(may_set)?.statement;
+            let is_null = format!("NEW.{} IS NULL", quote_name(&place.1));
+            let watched = Writes { insert: Some(is_null.clone()), update: Some(is_null.clone()), delete: None };
+            // A row that the backfill has yet to fill may be updated in its other columns.
+            let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
+            let (from, fenced, replay) = match filled(&self.changes, &self.added, place) {
+                Some(CatchUp { from, replay, .. }) => (from, watched.clone(), Some((watched, replay))),
+                None => (first, Writes { update: Some(becomes_null), ..watched }, None),
+            };
+            let (table, purpose) = (self.as_written(&place.0), Purpose::NotNull { column: place.1.clone() });
+            Some(WantedWatch { table, from, until, purpose, fenced, replay })
         };
-        theirs.filter_map(watch).collect()
+        columns.iter().filter(|(table, _)| self.is_theirs(table, None)).filter(can_be_null).filter_map(watch).collect()
     }
 
     /// Marks the backfills that cannot be replayed after statement `index`.
-    fn end_backfills(&mut self, index: usize, gone: &[Removed], altered: &Altered) {
+    fn end_backfills(&mut self, index: usize, removed: &[Removed], altered: &Altered) {
         for at in 0..self.changes.len() {
             let wrote = &self.changes[at];
-            let is_hit =
-                gone.iter().any(|gone| gone.is_named_by(wrote)) || altered.retyped.iter().any(|it| wrote.names(it));
+            let is_named = |gone: &Removed| match gone.column_name() {
+                Some(column) => wrote.names(&(gone.table.clone(), column.to_lowercase())),
+                None => wrote.tables.contains(&gone.table) || wrote.footprint.reads(&gone.table, None).is_some(),
+            };
+            let is_hit = removed.iter().any(is_named) || altered.retyped.iter().any(|it| wrote.names(it));
             if wrote.has_ended() || !is_hit && !wrote.places().any(|place| altered.not_null.contains(&place)) {
                 continue;
             }
@@ -172,11 +304,16 @@ impl RowHistory {
         }
     }
 
-    /// The watches for the sources of backfills that this statement removes. What clients write there after the backfill has read
-    /// it would be lost.
-    fn before_removal(&self, index: usize, gone: &[Removed]) -> Vec<WantedWatch> {
+    /// The watches for what statement `index` removes, from the first row change that has read it. `later` is that statement,
+    /// if it is a row change itself.
+    fn before_removal(&self, index: usize, removed: &[Removed], later: Option<&RowChange>) -> Vec<WantedWatch> {
         let mut watches: Vec<WantedWatch> = Vec::new();
-        for gone in gone.iter().filter(|gone| self.is_theirs(&gone.table, gone.column.as_ref().map(|it| &*it.name))) {
+        for (now, earlier) in removed.iter().flat_map(|now| self.changes.iter().map(move |earlier| (now, earlier))) {
+            let gone = self.renames.as_named_at(earlier.statement, now);
+            let Some(how) = earlier.footprint.reads(&gone.table, gone.column_name()) else { continue };
+            if !self.is_theirs(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
+                continue;
+            }
             let table = self.as_written(&gone.table);
             let (what, fenced) = match &gone.column {
                 Some(column) => {
@@ -185,98 +322,46 @@ impl RowHistory {
                 }
                 None => (table.to_string(), Writes::all()),
             };
-            let purpose = |in_use| Purpose::Source { what: what.clone(), for_good: gone.for_good, in_use };
-            let mut fence: Option<(usize, bool)> = None;
-            for wrote in self.changes.iter().filter(|wrote| gone.is_source_of(wrote)) {
-                let mut from = wrote.statement;
-                if let Some((until, Some(catch_up))) = &wrote.ended
-                    && self.is_theirs(&catch_up.table, None)
-                {
-                    let is_own = catch_up.table == gone.table;
-                    let watch = WantedWatch {
-                        table: self.as_written(&catch_up.table),
-                        from: catch_up.from,
-                        until: *until,
-                        purpose: purpose(gone.is_replaced),
-                        fenced: if is_own { fenced.clone() } else { Writes::default() },
-                        replay: Some((catch_up.writes.clone(), catch_up.replay.clone())),
-                    };
-                    watches.extend((!watches.contains(&watch)).then_some(watch));
-                    from = if is_own { *until } else { from };
-                }
-                let in_use = gone.is_replaced || wrote.verb != Some(Verb::Update);
-                if from < index {
-                    fence = Some(fence.map_or((from, in_use), |(first, was)| (first.min(from), was || in_use)));
-                }
-            }
-            if let Some((from, in_use)) = fence {
-                let watch = WantedWatch { table, from, until: index, purpose: purpose(in_use), fenced, replay: None };
+            let by = later.map_or(Remover::SchemaChange, |_| Remover::RowChange { after_copy: earlier.copies_rows });
+            let purpose = |in_use| Purpose::Source { what: what.clone(), for_good: gone.for_good, in_use, by };
+            let mut from = earlier.statement;
+            if let Some((until, Some(catch_up))) = &earlier.ended
+                && self.is_theirs(&catch_up.table, None)
+            {
+                let is_own = catch_up.table == gone.table;
+                let watch = WantedWatch {
+                    table: self.as_written(&catch_up.table),
+                    from: catch_up.from,
+                    until: *until,
+                    purpose: purpose(gone.is_replaced),
+                    fenced: if is_own { fenced.clone() } else { Writes::default() },
+                    replay: Some((catch_up.writes.clone(), catch_up.replay.clone())),
+                };
                 watches.extend((!watches.contains(&watch)).then_some(watch));
+                from = if is_own { *until } else { from };
+            }
+            // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
+            let in_use = gone.is_replaced || earlier.verb.is_none() || earlier.copies_rows && how != Use::All;
+            if from < index {
+                WantedWatch { table, from, until: index, purpose: purpose(in_use), fenced, replay: None }
+                    .merge_into(&mut watches);
             }
         }
         watches
     }
 
-    /// The tables and columns that a statement drops, empties or renames. `after` is the catalog that it leaves.
-    fn gone(&self, tree: &Statement, applied: &Applied, home: Option<&str>, after: &Catalog) -> Vec<Removed> {
-        let named = |name: &ObjectName| Some(TableName::new(name.database_or(home)?, &name.name.value));
-        let is_there = |table: &TableName| !matches!(after.table(Some(&table.database), &table.table), Lookup::Absent);
-        let whole = |table: TableName, is_dropped: bool| {
-            let is_replaced = is_there(&table);
-            Removed { table: lower(&table), column: None, for_good: is_dropped || is_replaced, is_replaced }
-        };
-        // A rename affects both names: any table that held the new one, earlier in the migration or at its start, has lost it.
-        let moved =
-            |from: Option<TableName>, to: Option<TableName>| from.into_iter().chain(to).map(|it| whole(it, false));
-        let dropped = |name: &ObjectName| named(name).map(|table| whole(table, true));
-        match &tree.body {
-            Body::Drop(drop) if tree.kind == Kind::DropTable && !drop.temporary => {
-                drop.names.iter().filter_map(dropped).collect()
-            }
-            Body::Drop(drop) if tree.kind == Kind::DropDatabase => {
-                let is_in = |table: &&TableName| drop.names.iter().any(|name| name.name.value == table.database);
-                self.written.values().filter(is_in).map(|table| whole(table.clone(), true)).collect()
-            }
-            Body::TruncateTable { table, .. } => dropped(table).into_iter().collect(),
-            Body::CreateTable(create) if create.or_replace => dropped(&create.table).into_iter().collect(),
-            Body::RenameTable { renames, .. } => {
-                renames.iter().flat_map(|rename| moved(named(&rename.from), named(&rename.to))).collect()
-            }
-            Body::AlterTable(alter) => {
-                let Some(table) = named(&alter.table) else { return Vec::new() };
-                let renamed = tree.operations().into_iter().find_map(|operation| match operation {
-                    Operation::RenameTable(to) => Some(moved(Some(table.clone()), named(to))),
-                    _ => None,
-                });
-                let (Some(before), Some(after)) = (&applied.before, &applied.after) else {
-                    return renamed.into_iter().flatten().collect();
-                };
-                let leads_elsewhere = |column: &&Column| {
-                    after.column_by_id(column.id).is_none_or(|now| !same_name(&now.name, &column.name))
-                };
-                let columns = before.columns.apart_from(&after.columns).filter(leads_elsewhere).map(|column| {
-                    let is_replaced = after.column(&column.name).is_some();
-                    let for_good = is_replaced || after.column_by_id(column.id).is_none();
-                    Removed { table: lower(&table), column: Some(column.clone()), for_good, is_replaced }
-                });
-                columns.chain(renamed.into_iter().flatten()).collect()
-            }
-            _ => Vec::new(),
-        }
-    }
-
-    fn note_added(&mut self, tree: &Statement, applied: &Applied, home: Option<&str>) {
-        let (Some(before), Some(after), Some(name)) = (&applied.before, &applied.after, tree.objects.first()) else {
+    fn note_added(&mut self, index: usize, tree: &Statement, applied: &Applied, home: Option<&str>) {
+        let (Some(after), Some(name)) = (&applied.after, tree.objects.first()) else { return };
+        let Some(table) = name.database_or(home).map(|database| lower(&TableName::new(database, &name.name.value)))
+        else {
             return;
         };
-        let Some(written) = name.database_or(home).map(|database| TableName::new(database, &name.name.value)) else {
-            return;
-        };
-        let table = lower(&written);
-        self.written.insert(table.clone(), written);
-        for column in after.columns.iter().filter(|column| before.column_by_id(column.id).is_none()) {
-            // Added columns are not tracked across a rename of their table.
-            if after.name == before.name && !column.on_update_now && !self.is_theirs(&table, Some(&column.name)) {
+        let Some(before) = &applied.before else { return self.unfilled.add_table(index, table) };
+        // Added columns are not tracked across a rename of their table.
+        let is_new = |column: &&Column| before.column_by_id(column.id).is_none() && after.name == before.name;
+        for column in after.columns.iter().filter(is_new).filter(|column| !column.on_update_now) {
+            self.unfilled.add_column(index, &table, column);
+            if !self.is_theirs(&table, Some(&column.name)) {
                 self.added.insert((table.clone(), column.name.to_lowercase()), column.clone());
             }
         }
@@ -364,7 +449,7 @@ mod tests {
         for (sql, expected) in [
             ("UPDATE t SET name = old; ALTER TABLE t DROP old", "fence t 2-3"),
             ("UPDATE t SET new = old, n = n + 1; ALTER TABLE t DROP old", "fence t 2-3"),
-            ("UPDATE t SET new = old; UPDATE t SET old = NULL; ALTER TABLE t DROP old", "fence t 2-4"),
+            ("UPDATE t SET new = old; UPDATE t SET old = NULL; ALTER TABLE t DROP old", "fence t 2-3, fence t 2-4"),
             ("UPDATE t SET new = old; UPDATE t SET name = new; ALTER TABLE t DROP old", "fence t 2-4"),
             ("UPDATE t SET new = CONCAT(old, @x); ALTER TABLE t DROP old", "fence t 2-3"),
             ("UPDATE t SET new = own_function(old); ALTER TABLE t DROP old", "fence t 2-3"),
@@ -392,6 +477,61 @@ mod tests {
     }
 
     #[test]
+    fn a_source_is_found_behind_whatever_stands_before_it() {
+        for (before, backfill) in [
+            ("CREATE VIEW v AS SELECT id, old AS was FROM t", "INSERT INTO a (id, town) SELECT id, was FROM v"),
+            (
+                "CREATE FUNCTION f(x INT) RETURNS TEXT RETURN (SELECT old FROM t WHERE id = x)",
+                "UPDATE a SET town = f(of)",
+            ),
+            ("CREATE PROCEDURE p() UPDATE t SET new = old", "CALL p()"),
+            ("CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.name = OLD.old", "UPDATE t SET n = 1"),
+            ("CREATE TABLE b LIKE t", "INSERT INTO b SELECT * FROM t"),
+            ("DO 0", "BEGIN NOT ATOMIC UPDATE t SET new = old; END"),
+            ("DO 0", "CREATE TABLE b (x INT) SELECT old FROM t"),
+            ("DO 0", "DELETE FROM t WHERE old = 'gone'"),
+        ] {
+            assert_eq!(watched(&format!("{before}; {backfill}; ALTER TABLE t DROP old")), "fence t 3-4", "{backfill}");
+        }
+        let through_virtual =
+            "ALTER TABLE t ADD v TEXT AS (UPPER(old)); UPDATE t SET name = v; ALTER TABLE t DROP v, DROP old";
+        assert_eq!(watched(through_virtual), "fence t 3-4");
+    }
+
+    #[test]
+    fn every_way_to_remove_a_source_is_watched() {
+        for (removal, expected) in [
+            ("DELETE FROM t WHERE n = 1", "fence t 2-3"),
+            ("UPDATE t SET old = NULL", "fence t 2-3"),
+            ("REPLACE INTO t (id) VALUES (1)", "fence t 2-3"),
+            ("ALTER IGNORE TABLE t ADD UNIQUE (name)", "fence t 2-3"),
+            ("ALTER TABLE t TRUNCATE PARTITION ALL", "fence t 2-3"),
+            ("ALTER TABLE t RENAME COLUMN old TO older; ALTER TABLE t DROP older", "fence t 2-3, fence t 2-4"),
+            ("RENAME TABLE t TO u; ALTER TABLE u DROP old", "fence t 2-3, fence t 2-4"),
+        ] {
+            assert_eq!(
+                watched(&format!("INSERT INTO a (id, town) SELECT id, old FROM t; {removal}")),
+                expected,
+                "{removal}"
+            );
+        }
+        assert_eq!(watched("UPDATE t SET n = 1 WHERE old = 'x'; DELETE FROM t WHERE n = 0"), "fence t 2-3");
+    }
+
+    #[test]
+    fn a_target_under_a_name_that_clients_know_is_fenced_until_it_is_filled() {
+        for (sql, expected) in [
+            (
+                "ALTER TABLE t CHANGE n was INT, ADD n BIGINT; UPDATE t SET n = was; ALTER TABLE t DROP was",
+                "fence t 2-3",
+            ),
+            ("RENAME TABLE a TO was; CREATE TABLE a LIKE was; INSERT INTO a SELECT * FROM was", "fence a 4-4"),
+        ] {
+            assert_eq!(watched(sql), expected, "{sql}");
+        }
+    }
+
+    #[test]
     fn a_column_that_loses_null_is_filled_where_it_is_null() {
         for (sql, expected) in [
             ("UPDATE t SET currency = 'EUR' WHERE currency IS NULL", "replay t 2-3 x1"),
@@ -400,8 +540,10 @@ mod tests {
                 "replay t 2-4 x2",
             ),
             // What clients have set beside it stays.
-            ("UPDATE t SET n = 0, currency = 'EUR' WHERE currency IS NULL", ""),
-            ("UPDATE t SET currency = name; UPDATE t SET name = 'moved'", ""),
+            ("UPDATE t SET n = 0, currency = 'EUR' WHERE currency IS NULL", "fence t 2-3"),
+            ("UPDATE t SET currency = name; UPDATE t SET name = 'moved'", "fence t 2-3, fence t 2-4"),
+            ("UPDATE t SET currency = @usual", "fence t 2-3"),
+            ("UPDATE t SET n = 1", ""),
         ] {
             assert_eq!(watched(&format!("{sql}; ALTER TABLE t MODIFY currency CHAR(3) NOT NULL")), expected, "{sql}");
         }
@@ -411,7 +553,11 @@ mod tests {
     fn what_loses_no_write_is_not_watched() {
         for sql in [
             "UPDATE t SET new = old; ALTER TABLE t DROP n",
-            "CREATE TABLE b LIKE t; INSERT INTO b SELECT * FROM t; ALTER TABLE t DROP old",
+            "UPDATE t SET name = 'a' WHERE name = '1'; UPDATE t SET name = 'b' WHERE name = '2'",
+            "UPDATE t SET name = old; DELETE FROM t WHERE n = 1",
+            "UPDATE t SET name = old; DROP TABLE t",
+            "DELETE FROM a WHERE of IN (SELECT id FROM t WHERE n = 1); DELETE FROM t WHERE n = 1",
+            "INSERT INTO a (id, town) SELECT id, name FROM t; INSERT INTO t (id) VALUES (1)",
             "CREATE TABLE Map (id INT PRIMARY KEY); INSERT INTO t (id) SELECT id FROM Map; DROP TABLE Map",
             "UPDATE t SET new = n; UPDATE t SET name = new; ALTER TABLE t DROP new",
             "LOCK TABLES t WRITE; ALTER TABLE t DISABLE KEYS; INSERT INTO t (id) VALUES (1); ALTER TABLE t ENABLE KEYS; UNLOCK TABLES",

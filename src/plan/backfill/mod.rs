@@ -1,13 +1,19 @@
 //! Row changes in a migration: their transactions, and what becomes of the writes of clients meanwhile.
 
 mod catch_up;
+mod deletion;
+pub(super) mod footprint;
 mod history;
 mod locks;
+mod removals;
+mod safe_pairs;
+mod targets;
 mod transactions;
 mod wanted_watches;
 mod write_watch;
 
-pub(super) use history::RowHistory;
+pub(crate) use deletion::DELETES_ROWS;
+pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::locked;
 pub(crate) use locks::locked_tables;
 pub(super) use transactions::{Transactions, divided, needs, tables, units};

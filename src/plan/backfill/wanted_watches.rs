@@ -35,9 +35,28 @@ pub(super) enum Purpose {
         for_good: bool,
         /// Clients probably still write to the source: its rows are copied elsewhere, or its name stays in use.
         in_use: bool,
+        by: Remover,
+    },
+    /// A backfill fills a new column or table, under a name that clients already write to.
+    Target {
+        what: String,
+        /// The backfill leaves out the rows in which a client has stored a value.
+        skips_written_rows: bool,
     },
     /// A column that a backfill has filled becomes NOT NULL.
-    NotNull,
+    NotNull { column: String },
+    /// Chunks follow a primary key that clients may change.
+    Key,
+}
+
+/// The kind of statement that takes a source away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Remover {
+    SchemaChange,
+    /// `after_copy`: an INSERT .. SELECT has read the source.
+    RowChange {
+        after_copy: bool,
+    },
 }
 
 /// A request for triggers that record or reject client writes between two statements, before methods and privileges are known.
@@ -56,6 +75,28 @@ pub struct WantedWatch {
 impl WantedWatch {
     pub(super) fn of_lock(table: TableName, from: usize, until: usize) -> Self {
         Self { table, from, until, purpose: Purpose::Lock, fenced: Writes::all(), replay: None }
+    }
+
+    /// Adds a fence for a source, or extends the one that an earlier reader of that source has asked for.
+    pub(super) fn merge_into(self, watches: &mut Vec<Self>) {
+        let is_same = |other: &&mut Self| {
+            other.replay.is_none()
+                && (&other.table, other.until, &other.fenced) == (&self.table, self.until, &self.fenced)
+        };
+        let Some(same) = watches.iter_mut().find(is_same) else { return watches.push(self) };
+        same.from = same.from.min(self.from);
+        if let (Purpose::Source { in_use, by, .. }, Purpose::Source { in_use: also, by: other, .. }) =
+            (&mut same.purpose, self.purpose)
+        {
+            *in_use |= also;
+            if other == (Remover::RowChange { after_copy: true }) {
+                *by = other;
+            }
+        }
+    }
+
+    pub(crate) fn replays(&self) -> bool {
+        self.replay.is_some()
     }
 
     pub fn table(&self) -> &TableName {

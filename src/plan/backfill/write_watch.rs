@@ -6,12 +6,13 @@
 
 use sha2::{Digest, Sha256};
 
-use super::wanted_watches::{Purpose, WantedWatch, Writes};
+use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
     Analysis, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Replay, Situation, Strategy, Watch, seconds,
 };
+use crate::reason_code::IN_CHUNKS;
 use crate::sql::quote_name;
 
 /// The `--accept` code for losing what clients write to the source of a long backfill, when that source is removed.
@@ -74,13 +75,16 @@ impl WantedWatch {
     ) -> Outcome {
         let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
         let long = within.iter().any(is_large);
+        if self.is_needless(within) {
+            return Outcome::Unwatched(None);
+        }
         if let Some(why) = self.objection(within, situation) {
             return self.without_triggers(long, &why, situation);
         }
         // A replay would run the triggers of the table once more.
         let has_triggers =
             new_trigger || situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
-        let prefers_fence = has_triggers && !long && self.purpose != Purpose::NotNull;
+        let prefers_fence = has_triggers && !long && !matches!(self.purpose, Purpose::NotNull { .. });
         let replay = self.replay.as_ref().filter(|_| !prefers_fence);
         let reason = match (&self.purpose, replay) {
             (_, Some(_)) => self.replayed(),
@@ -89,9 +93,32 @@ impl WantedWatch {
             (Purpose::Source { in_use: true, .. }, None) if long => {
                 return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
             }
+            (Purpose::Target { .. }, None) if long => {
+                return self.without_triggers(
+                    long,
+                    "A fence would stop all writes to the table for too long.",
+                    situation,
+                );
+            }
             (_, None) => self.fenced_for(within),
         };
         Outcome::Watched(self.watch(number, replay, situation.home), reason)
+    }
+
+    /// Whether the run sends these statements as the plain client does, so that it stretches nothing.
+    fn is_needless(&self, within: &[PlannedStatement]) -> bool {
+        let is_chunked = |one: &PlannedStatement| one.decided_by.iter().any(|code| code == IN_CHUNKS);
+        let is_stretched =
+            |one: &PlannedStatement| is_chunked(one) || !matches!(one.method, Method::Toi | Method::Rows);
+        let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows.as_ref()?.unit));
+        let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
+        match self.purpose {
+            Purpose::Source { by: Remover::RowChange { after_copy }, .. } => {
+                is_one_transaction || !after_copy && !within.iter().any(is_stretched)
+            }
+            Purpose::Key => !within.iter().any(is_chunked),
+            _ => false,
+        }
     }
 
     /// Why the table cannot have the triggers.
@@ -126,7 +153,30 @@ impl WantedWatch {
                      yourself, and add --accept {LOCK_RELEASED}."
                 ),
             )),
-            Purpose::Source { for_good: true, .. } if situation.accepts(COPIED_MEANWHILE) => Outcome::Unwatched(None),
+            Purpose::Source { for_good: true, .. } | Purpose::Target { .. } if situation.accepts(COPIED_MEANWHILE) => {
+                Outcome::Unwatched(None)
+            }
+            Purpose::Target { what, skips_written_rows: false } if long => Outcome::Refused(Reason::new(
+                COPIED_MEANWHILE,
+                format!(
+                    "Clients write to {what} before this statement has filled it, and these writes would be lost. {why} Fill it \
+                     under a new name and rename it afterwards, or accept the loss: --accept {COPIED_MEANWHILE}."
+                ),
+            )),
+            Purpose::Target { what, skips_written_rows } => {
+                let kept = if *skips_written_rows { " A value that they store there is kept." } else { "" };
+                let text = format!(
+                    "Clients see {what} before this statement has filled it.{kept} What they compute from it until then is \
+                     wrong, as on a single server. {why}"
+                );
+                Outcome::Unwatched(Some(Reason::new(WRITES_FENCED, text)))
+            }
+            Purpose::Key => Outcome::Unwatched(Some(Reason::new(
+                WRITES_FENCED,
+                format!(
+                    "A row of {table} whose primary key a client changes meanwhile may be passed over, or changed twice. {why}"
+                ),
+            ))),
             Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(
                 COPIED_MEANWHILE,
                 format!(
@@ -142,7 +192,7 @@ impl WantedWatch {
                 ),
             ))),
             // A NOT NULL change is safe without triggers, because the rows are checked before it is sent.
-            Purpose::Source { .. } | Purpose::NotNull => Outcome::Unwatched(None),
+            Purpose::Source { .. } | Purpose::NotNull { .. } => Outcome::Unwatched(None),
         }
     }
 
@@ -158,22 +208,35 @@ impl WantedWatch {
     fn fenced_for(&self, within: &[PlannedStatement]) -> Reason {
         let total = within.iter().map(|one| one.estimate.total_seconds).sum::<Option<f64>>();
         let time = total.map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
-        let (what, why) = match &self.purpose {
-            Purpose::Source { what, .. } => (what.clone(), "They would be lost with it."),
-            _ => (self.table.to_string(), "The migration has locked the table."),
+        let Self { table, from, until, .. } = self;
+        let (writes, why) = match &self.purpose {
+            Purpose::Source { what, .. } => (format!("writes to {what}"), "They would be lost with it.".to_owned()),
+            Purpose::Target { what, .. } => (format!("writes to {table}"), format!("{what} is not filled yet.")),
+            Purpose::NotNull { column } => (
+                format!("writes that leave `{column}` of {table} NULL"),
+                "The backfill cannot be replayed on them.".to_owned(),
+            ),
+            Purpose::Key => {
+                (format!("changes of the primary key of {table}"), "The chunks would miss these rows.".to_owned())
+            }
+            Purpose::Lock => (format!("writes to {table}"), "The migration has locked the table.".to_owned()),
         };
-        let Self { from, until, .. } = self;
-        let text = format!(
-            "From statement {from} to statement {until}{time}, writes to {what} fail with error 1205 on every node. {why}"
-        );
+        let span = if from == until {
+            format!("During statement {from}")
+        } else {
+            format!("From statement {from} to statement {until}")
+        };
+        let text = format!("{span}{time}, {writes} fail with error 1205 on every node. {why}");
         Reason::new(WRITES_FENCED, text)
     }
 
     fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
-        let records = *purpose != Purpose::Lock;
+        // Writes that pass while the run stands still are recorded where they are replayed, or would be destroyed.
+        let records = replay.is_some() || matches!(purpose, Purpose::Source { .. });
+        let narrow = replay.is_none() && matches!(purpose, Purpose::Key | Purpose::NotNull { .. });
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
-        let digest = Sha256::digest(format!("{table} {}", if records { number + 1 } else { 0 }));
+        let digest = Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }));
         let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let name = format!("{GUARD_PREFIX}w{digest}");
         let key = replay.and_then(|(_, replay)| replay.updates.first());
@@ -207,6 +270,6 @@ impl WantedWatch {
         let events = watched.by_event().into_iter().zip(fenced.by_event());
         let triggers = events.filter_map(|((event, watched), (_, fenced))| trigger(event, watched, fenced)).collect();
         let replay = replay.map(|(_, replay)| replay.clone());
-        Watch { name, table: table.clone(), from: *from, triggers, records, replay }
+        Watch { name, table: table.clone(), from: *from, triggers, records, narrow, replay }
     }
 }

@@ -1,11 +1,14 @@
 //! The work that a statement causes on one server, from its text and the table's definition. Sizes are applied later.
 
+use serde::{Deserialize, Serialize};
+
 use crate::ddl::ast::{Body, KeyType, Kind, Operation, PartitionNames, PartitionOp, Statement};
 use crate::ddl::model::{Applied, BaseType, Column, Key, Table};
 use crate::ddl::{Algorithm, Judgement, Moves};
 
 /// What a statement does with the table's rows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum WorkKind {
     /// Metadata only.
     #[default]
@@ -30,7 +33,7 @@ impl From<Algorithm> for WorkKind {
 }
 
 /// The work that a statement causes on one server, independent of the table's size.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Job {
     pub work: WorkKind,
     /// Secondary keys that are made; each foreign key that is new counts as one more, for looking up its parents.

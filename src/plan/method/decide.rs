@@ -6,6 +6,9 @@ use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::reason_code;
 
+/// The reason code of a roll that triggers keep safe.
+pub(crate) const ROLL_GUARDED: &str = "roll-guarded";
+
 /// How many nodes are available for RSU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rolling {
@@ -260,7 +263,7 @@ fn conditional(question: &Question) -> Suitability {
             rejected_writes::in_words(question.rejections.iter(), question.roll_seconds.map(seconds))
         );
     }
-    Suitability { guarded: true, ..Suitability::yes(Reason::new("roll-guarded", text)).under(conditions) }
+    Suitability { guarded: true, ..Suitability::yes(Reason::new(ROLL_GUARDED, text)).under(conditions) }
 }
 
 fn copy_verdict(copy: &TableCopy) -> Suitability {

@@ -8,7 +8,7 @@ use crate::plan::{Level, Method, Pass, PlannedStatement};
 /// Statements that touch nothing (`SET`, `USE`) belong to no pass. TOI statements run one by one. Neighbouring RSU
 /// statements share one roll: while it lasts, a node that is done holds the schema after the last of them and the
 /// others the schema before the first, so two statements may share a roll when they concern different tables, or
-/// when both are safe whatever the rows are.
+/// when both are safe whatever the rows are, and neither adds or drops a column.
 pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) -> Vec<Pass> {
     let mut passes: Vec<Pass> = Vec::new();
     let mut rolling: Vec<&PlannedStatement> = Vec::new();
@@ -49,7 +49,12 @@ fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
         // An unknown object may be the same one.
         _ => false,
     };
-    let safe = |statement: &PlannedStatement| statement.rsu.verdict == Verdict::Safe;
+    // Each statement is judged by itself. Two safe ones can be unsafe together where one changes which columns there are: an
+    // index on a virtual column that some nodes lack gets corrupt.
+    let safe = |statement: &PlannedStatement| {
+        let changes_columns = |op: &str| matches!(op, "add_column" | "drop_column");
+        statement.rsu.verdict == Verdict::Safe && !statement.effect.operations.iter().any(|it| changes_columns(&it.op))
+    };
     // A conversion window should be as short as possible, so a statement that needs one gets its own pass.
     let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
     // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.

@@ -128,7 +128,8 @@ mod tests {
             ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
         };
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile };
+        let analyzer =
+            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
         let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default());
         let analyses = analyses.unwrap();
         analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()

@@ -73,6 +73,10 @@ fn page(forecast: &Forecast, terms: &Terms, code: i32) -> String {
     if forecast.lines.is_empty() {
         page.push_str("The tool has sent no schema change.\n");
     }
+    if forecast.small_row_changes > 0 {
+        let count = forecast.small_row_changes;
+        page.push_str(&format!("Statements that insert or update a few rows are not listed: at least {count}.\n"));
+    }
     page.push_str("This was a dry run: nothing was changed.\n");
     if code == 0 && forecast.refused.is_empty() {
         page.push_str(&format!("Next: {}\n", terms.next(&forecast.questions)));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{ClusterError, Session, quote_text};
 use crate::engine::apply::nodes::Nodes;
+use crate::plan::Watch;
 
 /// The state of the plan's watches (triggers that record or reject client writes): their fence, and which are created or removed.
 #[derive(Default)]
@@ -18,6 +19,8 @@ pub(crate) struct Watcher {
 pub(crate) struct Fence {
     /// The lock-holding session of each node, by node number.
     holders: Vec<Holder>,
+    /// The names of the fences that reject only a few kinds of writes.
+    narrow: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -27,8 +30,10 @@ struct Holder {
 }
 
 impl Fence {
-    /// Takes the lock of this name on every node, also on one that has restarted since.
-    pub(crate) async fn raise(&mut self, nodes: &Nodes, name: &str) -> Result<(), ClusterError> {
+    /// Takes the lock of a watch on every node, also on one that has restarted since.
+    pub(crate) async fn raise(&mut self, nodes: &Nodes, watch: &Watch) -> Result<(), ClusterError> {
+        let name = watch.name.as_str();
+        self.narrow.extend(watch.narrow.then(|| name.to_owned()));
         self.holders.resize_with(nodes.len(), Holder::default);
         for (node, holder) in self.holders.iter_mut().enumerate() {
             if let Some(session) = &mut holder.session
@@ -71,8 +76,9 @@ impl Fence {
         }
     }
 
+    /// Whether a fence rejects the ordinary writes of clients, so that the run must not wait.
     pub(crate) fn is_up(&self) -> bool {
-        self.holders.iter().any(|holder| !holder.held.is_empty())
+        self.holders.iter().any(|holder| !holder.held.is_subset(&self.narrow))
     }
 
     /// The node and thread id of each session that holds fence locks.

@@ -12,6 +12,7 @@ pub(crate) mod in_use;
 pub(crate) mod incompatible_rows;
 pub(crate) mod preflight;
 pub(crate) mod rejoin;
+pub(crate) mod stall_limit;
 pub(crate) mod survey;
 pub(crate) mod triggers;
 pub(crate) mod turn;

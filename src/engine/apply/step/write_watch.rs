@@ -60,7 +60,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 
 async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
     for watch in watches {
-        cx.watcher.fence.raise(&cx.nodes, &watch.name).await?;
+        cx.watcher.fence.raise(&cx.nodes, watch).await?;
         // A drain must not wait for the sessions that hold the fence.
         let new: Vec<_> = cx.watcher.fence.threads().filter(|thread| !cx.request.aside.contains(thread)).collect();
         cx.request.aside.extend(new);
@@ -75,7 +75,12 @@ fn ending<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
 
 /// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
 pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
-    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && !ending(cx).is_empty()
+    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && ends_here(cx)
+}
+
+/// Whether a watch that records writes ends with the present pass.
+pub(crate) fn ends_here(cx: &Context<'_>) -> bool {
+    !ending(cx).is_empty()
 }
 
 /// Replays backfills on the rows that clients have written since. With `last`, fences writes first. Returns `Some` on failure.

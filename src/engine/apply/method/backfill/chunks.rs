@@ -6,10 +6,11 @@ use tokio::time::{Instant, sleep};
 
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
+use super::objections::triggers;
 use super::throttle::wait_for_room;
 use super::{Count, TRIES, begin, commit, is_too_large, lock, locking, looks_back, lost, report_started};
 use crate::cluster::{ClusterError, Session};
-use crate::dml::{Chunks, Verb, assigned_by_trigger, change};
+use crate::dml::{Chunks, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
@@ -18,55 +19,6 @@ use crate::event::Event;
 use crate::plan::PlannedStatement;
 
 const PROGRESS: Duration = Duration::from_secs(1);
-
-struct Trigger {
-    name: String,
-    before_update: bool,
-    body: String,
-}
-
-/// The user's triggers on the chunked table, without this program's guard triggers.
-async fn triggers(cx: &mut Context<'_>, parts: &Chunks) -> Result<Vec<Trigger>, ClusterError> {
-    const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
-                            FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
-    let rows =
-        cx.nodes.writer_observer().await?.query_with(TRIGGERS, (&parts.table.database, &parts.table.table)).await?;
-    let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
-    let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
-    all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));
-    Ok(all)
-}
-
-/// Why running the statement in chunks could give another result than running it whole, judged by the live triggers and EXPLAIN.
-pub(super) async fn objection(
-    cx: &mut Context<'_>,
-    session: &mut Session,
-    statement: &PlannedStatement,
-) -> Result<Option<String>, ClusterError> {
-    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
-    let dialect = cx.plan.dialect();
-    if change(&statement.execute, dialect).is_some_and(|change| change.verb == Verb::Update) {
-        let moves = |trigger: &Trigger| {
-            trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
-        };
-        if let Some(trigger) = triggers(cx, parts).await?.into_iter().find(moves) {
-            return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
-        }
-    }
-    // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
-    if parts.in_order && !statement.rows.as_ref().is_some_and(|rows| rows.large) {
-        let plan =
-            session.one(&format!("EXPLAIN {}", statement.execute), crate::engine::scratch::session::LIMIT).await?;
-        let Some(first) = plan.first() else { return Ok(None) };
-        let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
-        let is_it =
-            table.is_some_and(|table| table.eq_ignore_ascii_case(parts.shown.as_ref().unwrap_or(&parts.table.table)));
-        if !is_it || key.is_some_and(|key| key != "PRIMARY") {
-            return Ok(Some("the server reads its rows in another order than that of the primary key".to_owned()));
-        }
-    }
-    Ok(None)
-}
 
 /// Runs the remaining chunks of the statement, starting at `mark`. Returns the changed rows, including earlier attempts.
 pub(super) async fn run(

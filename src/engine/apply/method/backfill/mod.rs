@@ -7,6 +7,7 @@
 pub(crate) mod chunk_size;
 mod chunks;
 mod marks;
+mod objections;
 pub(in crate::engine) mod replay;
 mod sweep;
 mod throttle;
@@ -72,6 +73,12 @@ impl Count {
 /// Runs the row changes of the pass, or finds that they have run.
 pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
     if let Some(failure) = write_watch::begin(cx).await {
+        return failure;
+    }
+    // The statement may destroy what clients have written while the run stood still.
+    if write_watch::ends_here(cx)
+        && let Some(failure) = write_watch::catch_up(cx, true).await
+    {
         return failure;
     }
     let statements = cx.statements();
@@ -175,7 +182,7 @@ async fn needs_parts(
     {
         return Ok(false);
     }
-    let Some(why) = chunks::objection(cx, &mut open.session, statement).await? else { return Ok(true) };
+    let Some(why) = objections::objection(cx, &mut open.session, statement).await? else { return Ok(true) };
     if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}, and as one transaction it would hold the \
@@ -219,7 +226,10 @@ async fn transaction(
             if let Some(sql) = locking(cx, statement).filter(|_| is_alone) {
                 lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
             }
-            open.execute(&statement.execute, looks_back(statement)).await
+            match statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) {
+                Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
+                None => open.execute(&statement.execute, looks_back(statement)).await,
+            }
         };
         let is_explicit = statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some());
         match done.await {

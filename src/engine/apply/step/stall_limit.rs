@@ -1,0 +1,27 @@
+//! Keeps a statement out of TOI if its table has grown so much since the plan was made that it would break `max_stall`.
+
+use crate::cluster::facts::{Tables, tables};
+use crate::engine::apply::context::{Context, answer};
+use crate::plan::{Method, seconds};
+use crate::run::{Answer, Fault, FaultKind};
+
+/// Looks at the tables of the present pass again. Returns `Some` if its statement must not be sent.
+pub(crate) async fn check(cx: &mut Context<'_>) -> Option<Answer> {
+    let statement = cx.statement(0).filter(|one| one.method == Method::Toi)?;
+    let (model, planned, rates) = (statement.stall_model?, statement.estimate.stall_seconds?, cx.plan.rates?);
+    let seen = async { tables(cx.nodes.writer_observer().await?, Tables::Named(&statement.effect.names)).await };
+    let stall = match seen.await {
+        Ok(seen) => model.outgrown(seen.tables.values(), planned, &rates, cx.plan.policy.max_stall)?,
+        Err(error) => return Some(answer(error)),
+    };
+    cx.outgrown = true;
+    let text = format!(
+        "Statement {} was not sent. Its table has grown since the plan was made, so it would stop all writes for about {}; \
+         max_stall is {}. A new plan chooses another method: end this run with `schema abort` if it is still open, and apply \
+         the statements that are left.",
+        statement.index,
+        seconds(stall),
+        seconds(cx.plan.policy.max_stall.as_secs_f64())
+    );
+    Some(Answer::Failed(Fault::new(FaultKind::Refused, text)))
+}

@@ -1,0 +1,158 @@
+//! Everything that a row change can read and write: by itself, and through views, routines, triggers, generated columns and
+//! cascading foreign keys.
+
+use std::collections::BTreeSet;
+
+use crate::ddl::ast::{Kind, ReferentialAction, Statement};
+use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
+use crate::dml::Verb;
+use crate::sql::{Dialect, TableName};
+use crate::usage::{Known, Program, Thing, Use, Uses, lower};
+use crate::verify::ObjectKind;
+
+/// The views, triggers and routines that the statements so far leave.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoredPrograms(Vec<Program>);
+
+impl StoredPrograms {
+    pub(crate) fn new(today: &[Program]) -> Self {
+        Self(today.to_vec())
+    }
+
+    /// Applies a schema change to the programs.
+    pub(crate) fn follow(&mut self, tree: &Statement, text: &str, database: Option<&str>, dialect: Dialect) {
+        let qualified = |name: &crate::ddl::ast::ObjectName| {
+            Some(lower(&TableName::new(name.database_or(database)?, &name.name.value)))
+        };
+        let names: Vec<TableName> = tree.touched().iter().filter_map(qualified).collect();
+        match tree.kind {
+            Kind::DropTrigger => self.0.retain(|one| one.on.is_none() || !names.contains(&name_of(one))),
+            Kind::DropView => {
+                self.0.retain(|one| one.object.kind != ObjectKind::View || !names.contains(&name_of(one)))
+            }
+            Kind::DropTable => self.0.retain(|one| one.on.as_ref().is_none_or(|(on, _)| !names.contains(&lower(on)))),
+            _ => {}
+        }
+        for (from, to) in tree.renamed_tables().filter_map(|(from, to)| qualified(from).zip(qualified(to))) {
+            let of_table = self.0.iter_mut().filter_map(|one| one.on.as_mut()).filter(|(on, _)| lower(on) == from);
+            of_table.for_each(|(on, _)| on.clone_from(&to));
+        }
+        if let Some(made) = Program::made(tree, text, database, dialect) {
+            self.0.retain(|one| one.object != made.object);
+            self.0.push(made);
+        }
+    }
+}
+
+fn name_of(program: &Program) -> TableName {
+    lower(&TableName::new(&program.object.database, &program.object.name))
+}
+
+/// What a row change can reach. All names are in lower case.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Footprint {
+    /// What it reads, and the tables that it writes.
+    pub(crate) uses: Uses,
+    /// The writes that the statement does not name itself: those of views, triggers, routines and cascades.
+    pub(crate) side_effects: BTreeSet<(TableName, Verb)>,
+    pub(crate) runs_trigger: bool,
+    /// Databases in which it may read anything, because it uses something there whose text is not known.
+    pub(crate) opaque: BTreeSet<String>,
+}
+
+impl Footprint {
+    /// Follows what a statement uses `directly` through `programs` and the tables of `catalog`.
+    pub(crate) fn of(directly: Uses, programs: &StoredPrograms, catalog: &Catalog, known: &Known) -> Self {
+        let mut footprint = Self { uses: directly, ..Self::default() };
+        let mut waiting: Vec<&Program> = programs.0.iter().collect();
+        let mut followed = BTreeSet::new();
+        loop {
+            if let Some(at) = waiting.iter().position(|program| footprint.runs(program)) {
+                let program = waiting.swap_remove(at);
+                footprint.add_program(program, known);
+                followed.insert(name_of(program));
+            } else if !footprint.add_cascades(catalog) {
+                break;
+            }
+        }
+        footprint.add_generated_inputs(catalog);
+        let has_text = |name: &TableName| {
+            let is_routine = |kind| catalog.program(Some(&name.database), kind, &name.table) == Some(true);
+            catalog.table(Some(&name.database), &name.table) == Lookup::View
+                || is_routine(Kind::CreateFunction)
+                || is_routine(Kind::CreateProcedure)
+        };
+        let Uses { tables, routines, .. } = &footprint.uses;
+        let hidden = tables.iter().chain(routines).filter(|name| !followed.contains(*name) && has_text(name));
+        footprint.opaque = hidden.map(|name| name.database.clone()).collect();
+        footprint
+    }
+
+    /// How the row change reads a table, or one column of it.
+    pub(crate) fn reads(&self, table: &TableName, column: Option<&str>) -> Option<Use> {
+        let thing = column.map_or_else(|| Thing::Table(table.clone()), |column| Thing::column(table, column));
+        self.uses.of(&thing).or(self.opaque.contains(&table.database).then_some(Use::May))
+    }
+
+    pub(crate) fn written_tables(&self) -> BTreeSet<&TableName> {
+        self.uses.written.iter().map(|(table, _)| table).collect()
+    }
+
+    fn runs(&self, program: &Program) -> bool {
+        match (&program.on, program.object.kind) {
+            (Some((table, verb)), _) => self.uses.written.contains(&(lower(table), *verb)),
+            (None, ObjectKind::View) => {
+                let view = name_of(program);
+                self.written_tables().contains(&view) || self.uses.of(&Thing::Table(view)).is_some()
+            }
+            (None, ObjectKind::Event) => false,
+            (None, _) => self.uses.of(&Thing::Routine(name_of(program))).is_some(),
+        }
+    }
+
+    fn add_program(&mut self, program: &Program, known: &Known) {
+        let mut more = program.uses(known);
+        if program.object.kind == ObjectKind::View {
+            let verbs = self.uses.written.iter().filter(|(table, _)| *table == name_of(program));
+            more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
+        }
+        self.runs_trigger |= program.on.is_some();
+        self.side_effects.extend(more.written.iter().cloned());
+        self.uses.add(more);
+    }
+
+    /// Adds the child tables that the deletes so far cascade into. Returns whether any was new.
+    fn add_cascades(&mut self, catalog: &Catalog) -> bool {
+        let cascade = |child: &Table, key: &ForeignKey| {
+            let home = child.database.as_deref()?;
+            let parent = lower(&TableName::new(key.parent_database.as_deref().unwrap_or(home), &key.parent_table));
+            let verb = match key.on_delete {
+                ReferentialAction::Cascade => Verb::Delete,
+                ReferentialAction::SetNull | ReferentialAction::SetDefault => Verb::Update,
+                _ => return None,
+            };
+            let is_deleted = self.uses.written.contains(&(parent, Verb::Delete));
+            is_deleted.then(|| (lower(&TableName::new(home, &child.name)), verb))
+        };
+        let keys = catalog.tables().flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
+        let found: Vec<_> = keys.filter_map(|(child, key)| cascade(child, key)).collect();
+        let before = self.side_effects.len();
+        self.side_effects.extend(found.iter().cloned());
+        self.uses.written.extend(found);
+        self.side_effects.len() > before
+    }
+
+    fn add_generated_inputs(&mut self, catalog: &Catalog) {
+        for name in self.uses.tables.clone() {
+            let is_it = |table: &&std::sync::Arc<Table>| {
+                table.name.eq_ignore_ascii_case(&name.table)
+                    && table.database.as_ref().is_some_and(|home| home.eq_ignore_ascii_case(&name.database))
+            };
+            let Some(table) = catalog.tables().find(is_it) else { continue };
+            let generated = table.columns.iter().filter(|column| column.generated.is_some());
+            let read = generated.filter(|column| self.uses.of(&Thing::column(&name, &column.name)).is_some());
+            let inputs: Vec<_> = read.flat_map(|column| table.inputs_of(column)).collect();
+            self.uses.columns.extend(inputs.iter().map(|input| (name.clone(), input.name.to_lowercase())));
+        }
+    }
+}

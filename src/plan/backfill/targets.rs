@@ -1,0 +1,76 @@
+//! Protects what clients write into the target of a backfill.
+//!
+//! A column or table that the migration has just made can be written by clients at once. Such a write can only have come after
+//! the migration, so the backfill must not overwrite it.
+
+use std::collections::BTreeMap;
+
+use super::catch_up::{ColumnName, RowChange, first_value};
+use crate::ddl::model::Column;
+use crate::plan::facts::TableName;
+use crate::sql::quote_name;
+
+/// The columns and tables that the migration has made and not written yet, each with the number of that statement.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Unfilled {
+    columns: BTreeMap<ColumnName, (usize, Column)>,
+    tables: BTreeMap<TableName, usize>,
+}
+
+impl Unfilled {
+    pub(super) fn add_column(&mut self, index: usize, table: &TableName, column: &Column) {
+        self.columns.insert((table.clone(), column.name.to_lowercase()), (index, column.clone()));
+    }
+
+    pub(super) fn add_table(&mut self, index: usize, table: TableName) {
+        self.tables.insert(table, index);
+    }
+
+    /// Forgets a table's columns, or one of them, because their values are no longer the first ones.
+    pub(super) fn forget(&mut self, table: &TableName, column: Option<&str>) {
+        let is_it = |name: &str| column.is_none_or(|column| column.eq_ignore_ascii_case(name));
+        self.columns.retain(|(of, name), _| of != table || !is_it(name));
+        self.tables.retain(|of, _| of != table || column.is_some());
+    }
+
+    /// Forgets what a row change may have written.
+    pub(super) fn follow(&mut self, change: &RowChange) {
+        if change.verb.is_none() || !change.footprint.opaque.is_empty() {
+            *self = Self::default();
+        }
+        if change.sets.is_empty() || change.footprint.runs_trigger || !change.footprint.side_effects.is_empty() {
+            change.footprint.written_tables().into_iter().for_each(|table| self.forget(table, None));
+        }
+        change.places().for_each(|(table, column)| self.forget(&table, Some(&column)));
+    }
+
+    /// The unfilled columns that a row change may write, each with the statement that added it.
+    pub(super) fn columns_of<'s>(&'s self, change: &'s RowChange) -> impl Iterator<Item = (&'s ColumnName, usize)> {
+        let is_written = |(table, column): &ColumnName| {
+            change.tables.contains(table) && (change.sets.is_empty() || change.sets.contains(column))
+        };
+        self.columns.iter().filter(move |(place, _)| is_written(place)).map(|(place, (index, _))| (place, *index))
+    }
+
+    /// The statement that created a table which is still empty.
+    pub(super) fn created(&self, table: &TableName) -> Option<usize> {
+        self.tables.get(table).copied()
+    }
+
+    /// The condition under which no client has written the columns that an UPDATE sets. It holds for every row where no client
+    /// writes, so the UPDATE stays the same. `shown` qualifies the columns.
+    pub(super) fn still_unwritten(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
+        let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
+        let has_first_value = |place: ColumnName| {
+            let (_, column) = self.columns.get(&place)?;
+            // Other defaults may be stored rounded, converted or in another time zone, and would then match no row.
+            let is_exact = |value: &String| {
+                let is_integer = column.data_type.base.is_integer() && value.trim_matches('\'').parse::<i64>().is_ok();
+                is_integer || value == "NULL" || value == "''" && column.data_type.base.has_charset()
+            };
+            Some(format!("{shown}{} <=> {}", quote_name(&column.name), first_value(column).filter(is_exact)?))
+        };
+        let all: Vec<String> = change.places().map(has_first_value).collect::<Option<_>>()?;
+        (!all.is_empty()).then(|| all.join(" AND "))
+    }
+}
