@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
-use crate::support::{BINARY, Ran, database, schema, shared, trial};
+use crate::support::{BINARY, Ran, database, schema, schema_with, shared, trial};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -20,6 +20,7 @@ pub fn tests() -> Vec<Trial> {
         trial("loss::needs_a_word_without_a_terminal", needs_a_word_without_a_terminal),
         trial("loss::is_asked_for_on_the_terminal", is_asked_for_on_the_terminal),
         trial("loss::what_remains_is_shown_before_it_runs", what_remains_is_shown_before_it_runs),
+        trial("loss::a_delete_is_counted_and_an_emptied_table_is_named", deletes),
         trial("loss::values_are_cut_as_known", values_are_cut_as_known),
     ]
 }
@@ -38,6 +39,28 @@ async fn tables(sandbox: &Sandbox) -> Result<(), Error> {
     for sql in TABLES {
         sandbox.nodes()[0].execute(sql).await?;
     }
+    Ok(())
+}
+
+async fn deletes() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    tables(&sandbox).await?;
+    let planned = schema(&sandbox, &["plan", "-e", "delete from loss.t where n <= 120"]).expect_code(0).stdout;
+    assert!(planned.contains("about 120 match now") && !planned.contains("Destroys data"), "{planned}");
+
+    let (emptying, named) = (["apply", "-e", "delete from loss.t"], "All rows of `loss.t` are deleted.");
+    let rows =
+        async || sandbox.nodes()[0].value("set statement wsrep_sync_wait = 1 for select count(*) from loss.t").await;
+    let config = quick_config(&sandbox);
+    let policy = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, policy.replace("[policy]", "[policy]\nconfirm_delete_all = true")).unwrap();
+    let refused = schema_with(config.path(), &emptying).expect_code(3);
+    assert!(refused.stderr.contains(named), "{}", refused.stderr);
+    assert_eq!(rows().await?.as_deref(), Some("500"));
+
+    let warned = schema(&sandbox, &emptying).expect_code(0);
+    assert!(warned.stderr.contains(named), "{}", warned.stderr);
+    assert_eq!(rows().await?.as_deref(), Some("0"));
     Ok(())
 }
 

@@ -315,7 +315,7 @@ const CASES: &[Case] = &[
     broken(PLAIN, "ADD COLUMN q VARCHAR(36) DEFAULT uuid()", Differ, Differ),
     broken(PLAIN, "ADD COLUMN q INT NOT NULL AUTO_INCREMENT UNIQUE", Differ, Differ),
     kept(PLAIN, "ADD COLUMN v INT AS (n + 1) VIRTUAL").daily(),
-    kept(PLAIN, "ADD COLUMN v INT AS (n + 1) VIRTUAL, ADD KEY kv (v)"),
+    broken(PLAIN, "ADD COLUMN v INT AS (n + 1) VIRTUAL, ADD KEY kv (v)", Differ, Same).daily(),
     kept(PLAIN, "ADD COLUMN st INT AS (n + 1) STORED"),
     kept(RICH, "ADD COLUMN st INT AS (a * 1000 + id) STORED UNIQUE"),
     broken(RICH, "ADD COLUMN st INT AS (a) STORED UNIQUE", Lost, Lost).one_way(),

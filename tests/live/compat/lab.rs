@@ -17,7 +17,7 @@ use crate::support::PATIENCE;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Same,
-    /// Nodes hold different rows, and nothing said so.
+    /// Nodes hold different rows or a corrupt index, and nothing said so.
     Differ,
     /// A node was voted out of the cluster.
     Lost,
@@ -200,7 +200,7 @@ impl Lab {
         }
         if outcome == Outcome::Same
             && alike(changed, unchanged, &table).await?.is_some()
-            && !same_rows(&self.sandbox, &table, "*").await?
+            && !(same_rows(&self.sandbox, &table, "*").await? && indexes_are_whole(&self.sandbox, &table).await?)
         {
             outcome = Outcome::Differ;
         }
@@ -332,6 +332,17 @@ async fn alike(one: &Node, other: &Node, table: &str) -> Result<Option<String>, 
     }
     let both: Vec<String> = a.iter().filter(|column| b.contains(column)).map(|c| format!("`{}`", c.0)).collect();
     Ok(Some(if both.is_empty() { "1".to_owned() } else { both.join(", ") }))
+}
+
+async fn indexes_are_whole(sandbox: &Sandbox, table: &str) -> Result<bool, Error> {
+    for node in sandbox.nodes() {
+        let check = format!("CHECK TABLE {table} EXTENDED");
+        let lines: Vec<(String, String, String, String)> = session(node).await?.query(check).await.unwrap();
+        if lines.iter().any(|(_, _, kind, _)| kind.eq_ignore_ascii_case("error")) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 async fn same_rows(sandbox: &Sandbox, table: &str, columns: &str) -> Result<bool, Error> {

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition};
 use crate::sites::backup::{Copy, dump};
-use crate::support::{BINARY, database, program, schema_with, trial, until};
+use crate::support::{BINARY, database, program, schema, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -28,6 +28,8 @@ pub fn tests() -> Vec<Trial> {
         trial("long_runs::a_copy_is_paused_and_held_before_its_swap", copy),
         trial("long_runs::a_lost_terminal_kills_no_statement", lost_terminal),
         trial("long_runs::a_roll_waits_for_a_replica", replica),
+        trial("long_runs::a_table_that_grows_in_the_wait_is_planned_anew", grown_in_the_wait),
+        trial("long_runs::rows_that_the_migration_adds_count_for_its_stall", filled_then_altered),
         catch_up::benchmark(),
     ]
 }
@@ -180,6 +182,46 @@ async fn holds_and_window() -> Result<(), Error> {
     assert_eq!(shown(&sandbox, "bigint").await, [true; 3]);
     assert_all_home(&sandbox).await;
     says(config, &["report"], 0, "class=\"rest-paused\"");
+    Ok(())
+}
+
+async fn grown_in_the_wait() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 1).await?;
+    std::fs::write(config, std::fs::read_to_string(config).unwrap().replace("'100ms'", "'500ms'")).unwrap();
+    let (window, sql) = (closed_window(), "alter table app.t modify a bigint not null");
+    let plan: Value =
+        serde_json::from_str(&schema_with(config, &["plan", "--format", "json", "-e", sql]).stdout).unwrap();
+    assert_eq!(plan["statements"][0]["method"], "TOI", "{plan}");
+    let mut run = Run::start(config, &["apply", "--window", &window, "-e", sql]);
+    run.event("paused");
+    let first = &sandbox.nodes()[0];
+    first.execute("insert into app.t select seq, 0 from app.seq_2_to_300000").await?;
+    first.execute("analyze table app.t").await?;
+    says(config, &["resume", "--ignore-window"], 0, "goes on");
+    let held_back = run.event("run_finished");
+    assert!(held_back["text"].as_str().unwrap().contains("Its table has grown"), "{held_back}");
+    assert_eq!(held_back["exit_code"], 3);
+    run.event("drain_started");
+    run.ends_with(0);
+    assert_eq!(shown(&sandbox, "bigint").await, [true; 3]);
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn filled_then_altered() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    prepared(&sandbox, 1).await?;
+    let last_method = |rows: u32| {
+        let sql = format!(
+            "create database shop; use shop; create table c like app.t; insert into c select seq, 0 from seq_1_to_{rows}; \
+             alter table c force"
+        );
+        let ran = schema(&sandbox, &["plan", "--format", "json", "-e", &sql]).expect_code(0);
+        let plan: Value = serde_json::from_str(&ran.stdout).unwrap();
+        plan["statements"].as_array().unwrap().last().unwrap()["method"].clone()
+    };
+    assert_eq!([last_method(10), last_method(5_000_000)], ["TOI", "RSU"]);
     Ok(())
 }
 

@@ -23,7 +23,7 @@
 //! | `ignore` | columns that differ by nature, as `table.column`: they are compared between the nodes only |
 //! | `unless told` | the code of a reason: if the plan gives it, only the nodes are compared |
 //! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
-//! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, or `between`: each write before it, after it, or at an empty line in it |
+//! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, `either`: each write before it or after it, or `between`: also at an empty line in it |
 //! | `client may get` | errors that are right |
 
 use std::fmt;

@@ -282,6 +282,7 @@ async fn against_twins(
         _ if run.ledger.writes.is_empty() || migration.is_empty() => vec![migration.len()],
         "before" => vec![0],
         "after" => vec![migration.len()],
+        "either" => vec![0, migration.len()],
         "between" => {
             [0, migration.len()].into_iter().chain(migration.match_indices("\n\n").map(|(at, _)| at)).collect()
         }

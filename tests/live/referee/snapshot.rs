@@ -165,6 +165,10 @@ async fn table(conn: &mut Conn, name: &str, kind: &str, ignored: &[&str]) -> Res
     if kind == "VIEW" {
         return Ok(object);
     }
+    // An index that lacks rows shows in no query that reads the table itself.
+    let checked: Vec<Row> = conn.query(format!("CHECK TABLE {quoted} EXTENDED")).await?;
+    let faults = checked.iter().filter(|row| text(row, 2).eq_ignore_ascii_case("error"));
+    object.definition.extend(faults.map(|row| format!("CHECK TABLE: {}", text(row, 3))));
     let (mut common, mut exempt, mut whole_key) = (vec!["','".to_owned()], vec!["','".to_owned(), "''".into()], true);
     for row in conn.query::<Row, _>(format!("SHOW COLUMNS FROM {quoted}")).await? {
         let (column, kind, primary) = (text(&row, 0), text(&row, 1), text(&row, 3) == "PRI");
