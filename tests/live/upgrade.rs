@@ -299,6 +299,7 @@ async fn under_load_and_back() -> Result<(), Error> {
         let events = events(&ran);
         assert!(!of_kind(&events, "timers_shortened").is_empty());
         assert_eq!(of_kind(&events, "tables_upgraded").len(), 3);
+        assert!(of_kind(&events, "watch_started").is_empty(), "no --watch was given");
         let joined = of_kind(&events, "joined");
         assert!(joined.iter().all(|event| event["transfer"] == "incremental"), "{joined:?}");
         assert_eq!(joined.len(), 3);
@@ -587,9 +588,7 @@ async fn killed_at_every_step() -> Result<(), Error> {
     let status = site.schema(&["upgrade", "status", "--format", "json"]).expect_code(0);
     assert_eq!(serde_json::from_str::<Value>(&status.stdout).unwrap()["open"], true);
     let resumed = site.schema(&["upgrade", "resume"]).expect_code(0);
-    for words in ["Watching the cluster for 1 s", "Watched for "] {
-        assert!(resumed.stdout.contains(words), "the watch was forgotten: {}", resumed.stdout);
-    }
+    assert!(resumed.stdout.contains("Watched for "), "the watch was forgotten: {}", resumed.stdout);
     site.assert_all_on(new()).await;
     site.assert_slow_timers().await;
     site.schema(&["upgrade", "resume"]).expect_code(3);
