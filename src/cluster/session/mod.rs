@@ -20,6 +20,9 @@ use super::{ClusterError, Rows};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
 
+/// The results of statements up to the first that failed, and its error.
+type UpToError = (Vec<Rows>, Option<ClusterError>);
+
 /// What a statement without rows did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
@@ -264,10 +267,7 @@ impl Session {
     }
 
     /// Runs statements up to the first error. Returns the results before it, and that error.
-    fn script<'a>(
-        &'a mut self,
-        sql: &'a str,
-    ) -> BoxFuture<'a, Result<(Vec<Rows>, Option<ClusterError>), ClusterError>> {
+    fn script<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<UpToError, ClusterError>> {
         Box::pin(async move {
             self.way_back.take_if(|_| !is_read_only(sql));
             let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
