@@ -5,6 +5,7 @@
 
 mod accounts;
 mod agreement;
+mod check_indexes;
 mod client_file;
 mod compare_rows;
 mod connect;
@@ -25,6 +26,7 @@ mod writers;
 
 pub(crate) use agreement::agreement;
 pub use agreement::{Agreement, catch_up};
+pub(crate) use check_indexes::check_indexes;
 pub(crate) use compare_rows::{Speed, compare_rows};
 pub use connect::Connector;
 pub(crate) use connect::Progress;

@@ -224,6 +224,15 @@ pub enum Event {
         rows: u64,
         text: String,
     },
+    /// The indexes that the run has rolled are being read against their tables.
+    CheckingIndexes { text: String },
+    IndexesChecked {
+        /// How many indexes were read, each node's counted.
+        read: usize,
+        /// How many of them do not match their table.
+        corrupt: usize,
+        text: String,
+    },
     /// Something does not hold yet, and is waited for.
     Waiting { text: String },
     /// The run waits at a checkpoint, and keeps its lease. All nodes serve.

@@ -19,6 +19,7 @@ mod tests;
 pub mod track;
 pub mod uses;
 pub mod verify;
+pub mod verify_indexes;
 pub mod verify_rows;
 
 pub use fold::fold;

@@ -6,6 +6,7 @@
 
 mod compare;
 mod definition;
+pub mod indexes;
 mod leftover;
 mod repair;
 pub mod rows;

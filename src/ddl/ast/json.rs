@@ -14,12 +14,17 @@ use crate::sql::Span;
 pub struct ClauseSummary {
     /// What it does, in a word.
     pub op: String,
-    /// What it says besides. It is printed, and nothing decides by it.
+    /// What it says besides, as the plan prints it.
     #[serde(flatten)]
     details: Map<String, Value>,
 }
 
 impl ClauseSummary {
+    /// The columns of the key that the clause adds.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = &str> {
+        self.details.get("columns").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
+    }
+
     /// Removes the details that may hold a secret: all but the name.
     pub(crate) fn hide_details(&mut self) {
         self.details.retain(|key, _| key == "name");

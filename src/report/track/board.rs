@@ -295,7 +295,7 @@ impl Board {
                 self.doing = format!("statement {statement} changes rows through {node}");
             }
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
-            Event::ComparingRows { text, .. } => {
+            Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
                 self.leg_begins(at);
                 self.doing.clone_from(text);
             }

@@ -2,6 +2,7 @@
 
 #[path = "../../bench/rows/hot.rs"]
 mod hot;
+mod indexes;
 #[path = "../../bench/rows/planted.rs"]
 mod planted;
 mod runs;
@@ -24,6 +25,8 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("verify_rows::every_type_and_key_is_found_and_repaired", every_type_and_key),
         trial("verify_rows::swapped_unique_values_are_repaired_in_one_transaction", swapped),
+        trial("verify_rows::an_index_that_lacks_rows_is_found", indexes::corrupt),
+        trial("verify_rows::indexes_of_every_kind_raise_no_alarm_under_writes", indexes::whole),
         trial("verify_rows::hot_rows_raise_no_alarm_and_hide_no_difference", hot_rows),
         trial("verify_rows::what_statements_cannot_repair_gets_advice", advice),
         trial("verify_rows::a_difference_behind_a_full_checksum_buffer_is_found", long_rows),

@@ -19,6 +19,7 @@ use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::report;
 use crate::run::{Life, OpenRun};
 use crate::sql::leading_name;
+use crate::verify::indexes::IndexCheck;
 use crate::verify::rows::{RowComparison, RowVerdict};
 use crate::verify::{Comparison, ObjectKind, SchemaSnapshot, Scope, compare};
 use rows::RowArgs;
@@ -102,7 +103,12 @@ async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitC
         true => Some(args.rows.compare(&connector, tables, earlier, global).await?),
         false => None,
     };
-    let of_rows = rows.as_ref().map_or(RowVerdict::Equal, RowComparison::verdict);
+    let indexes = match &rows {
+        Some(rows) => args.rows.check_indexes(&connector, rows).await?,
+        None => None,
+    };
+    let of_rows = rows.iter().map(RowComparison::verdict).chain(indexes.iter().map(IndexCheck::verdict));
+    let of_rows = of_rows.max().unwrap_or(RowVerdict::Equal);
     let code = if !comparison.differences.is_empty() || of_rows == RowVerdict::Different {
         ExitCode::No
     } else if missing.is_empty() && comparison.is_converged() && of_rows == RowVerdict::Equal {
@@ -120,12 +126,14 @@ async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitC
         Format::Json => {
             let mut answer = report::verify::json(&comparison, &missing, &run, &leftovers);
             rows.iter().for_each(|rows| report::verify_rows::add_to_json(&mut answer, rows));
+            indexes.iter().for_each(|check| report::verify_indexes::add_to_json(&mut answer, check));
             output::print_json(&answer)?;
         }
         Format::Human if global.quiet && code == ExitCode::Done && !is_left(&run) && leftovers.is_empty() => {}
         Format::Human => {
             let mut page = report::verify::human(&comparison, &missing, &run, &leftovers, style);
             page.extend(rows.iter().map(|rows| report::verify_rows::human(rows, global.verbose > 0, style)));
+            page.extend(indexes.iter().map(|check| report::verify_indexes::human(check, style)));
             output::print(&page)?;
         }
     }

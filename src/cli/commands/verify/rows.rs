@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use crate::cli::Global;
 use crate::cli::terminal::output::{self, Readers};
-use crate::cluster::{Connector, Speed, compare_rows};
+use crate::cluster::{Connector, Speed, check_indexes, compare_rows};
 use crate::engine::Signals;
 use crate::failure::Failure;
 use crate::report::verify_rows::progress;
 use crate::sql::TableName;
+use crate::verify::indexes::IndexCheck;
 use crate::verify::rows::RowComparison;
 
 const REPORTED: Duration = Duration::from_secs(5);
@@ -25,6 +26,9 @@ pub(super) struct RowArgs {
     /// Show the values that differ, and the statements that repair them.
     #[arg(long, requires = "rows")]
     values: bool,
+    /// Also read each secondary index against its table, on one node at a time.
+    #[arg(long, requires = "rows")]
+    indexes: bool,
     /// Do not slow down when the cluster is busy.
     #[arg(long, requires = "rows")]
     full_speed: bool,
@@ -105,6 +109,27 @@ impl RowArgs {
             (None, true) => {}
         }
         Ok(comparison)
+    }
+
+    /// Reads the indexes of the tables that were compared, if that was asked for.
+    pub(super) async fn check_indexes(
+        &self,
+        connector: &Connector,
+        comparison: &RowComparison,
+    ) -> Result<Option<IndexCheck>, Failure> {
+        if !self.indexes || !comparison.is_finished() {
+            return Ok(None);
+        }
+        let (mut check, mut signals) = (IndexCheck::default(), Signals::listen()?);
+        for table in comparison.tables.iter().map(|rows| &rows.table) {
+            tokio::select! {
+                () = check_indexes(connector, connector.nodes(), table, &|_| true, &mut check) => continue,
+                () = signals.next() => {}
+            }
+            check.not_checked.push(format!("The check of indexes was interrupted at {table}."));
+            break;
+        }
+        Ok(Some(check))
     }
 }
 

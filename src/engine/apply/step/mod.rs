@@ -16,5 +16,6 @@ pub(crate) mod stall_limit;
 pub(crate) mod survey;
 pub(crate) mod triggers;
 pub(crate) mod turn;
+pub(crate) mod verify_indexes;
 pub(crate) mod verify_rows;
 pub(crate) mod write_watch;

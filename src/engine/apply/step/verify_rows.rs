@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
+use super::verify_indexes;
 use crate::cluster::{Node, Session, Speed, compare_rows};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::signals::Signals;
@@ -32,7 +33,11 @@ pub(crate) async fn at_the_end(
         return Vec::new();
     }
     match ending.outcome {
-        Outcome::Done => return before_done(cx, ending, signals).await,
+        Outcome::Done => {
+            let compared = before_done(cx, ending, signals).await;
+            verify_indexes::before_done(cx, ending, signals).await;
+            return compared;
+        }
         Outcome::Resumable | Outcome::Unknown if state.touched && !signals.heard() => {
             after_a_vote(cx, state.pass, ending, signals).await;
         }
