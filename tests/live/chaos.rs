@@ -613,6 +613,9 @@ impl<'a> Round<'a> {
             }
         }
         let first = Snapshot::take(&self.sandbox.nodes()[0], DATABASE, &[]).await.map_err(|error| error.to_string())?;
+        if !first.corruption().is_empty() {
+            return Err(format!("the first node has a corrupt table: {:?}", first.corruption()));
+        }
         for node in &self.sandbox.nodes()[1..] {
             let differences =
                 Snapshot::take(node, DATABASE, &[]).await.map_err(|error| error.to_string())?.unlike(&first);

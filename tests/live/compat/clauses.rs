@@ -280,6 +280,55 @@ pub fn experiments() -> Vec<Experiment> {
         .collect()
 }
 
+/// Clauses for [`PLAIN`] that roll without harm alone. Two of one group would not make a valid statement.
+const COMBINED: &[(&str, &str)] = &[
+    ("q", "ADD COLUMN q INT"),
+    ("q", "ADD COLUMN q VARCHAR(10) NOT NULL DEFAULT 'abc'"),
+    ("q", "ADD COLUMN q INT, ADD KEY kq (q)"),
+    ("v", "ADD COLUMN v INT AS (n + 1) VIRTUAL"),
+    ("st", "ADD COLUMN st INT AS (n + 1) STORED"),
+    ("st", "ADD COLUMN st INT AS (n + 1) STORED, ADD KEY kst (st)"),
+    ("z", "DROP COLUMN z"),
+    ("m", "RENAME COLUMN m TO mm"),
+    ("a", "MODIFY a BIGINT"),
+    ("b", "MODIFY b VARCHAR(40)"),
+    ("b", "CONVERT TO CHARACTER SET utf8mb4"),
+    ("n", "MODIFY n INT NULL"),
+    ("k1", "ADD KEY k1 (n, a)"),
+    ("k1", "ADD FULLTEXT KEY k1 (b)"),
+    ("u2", "ADD UNIQUE KEY u2 (g)"),
+    ("ka", "DROP KEY ka"),
+    ("uu", "DROP KEY uu"),
+    ("c2", "ADD CONSTRAINT c2 CHECK (n < 100000)"),
+    ("rebuild", "FORCE"),
+    ("rebuild", "ROW_FORMAT=REDUNDANT"),
+];
+
+/// Every pair of clauses in one statement, which the server may carry out in another way than each alone. No outcome is
+/// recorded for these, so they are held only to their verdict.
+pub fn pairs() -> Vec<Experiment> {
+    let owned = |texts: &[&str]| -> Vec<String> { texts.iter().map(|text| (*text).to_owned()).collect() };
+    let mut all = Vec::new();
+    for (at, (group, first)) in COMBINED.iter().enumerate() {
+        for (_, second) in COMBINED[at + 1..].iter().filter(|(other, _)| other != group) {
+            all.push(Experiment {
+                setup: owned(PLAIN.setup),
+                alter: format!("ALTER TABLE $t {first}, {second}"),
+                old: owned(PLAIN.rows),
+                new: owned(PLAIN.rows),
+                window: false,
+                image: None,
+                broken: false,
+                daily: true,
+                one_way: None,
+                expected: [Outcome::Chance; 2],
+                expected_since_11_8: None,
+            });
+        }
+    }
+    all
+}
+
 #[rustfmt::skip]
 const CASES: &[Case] = &[
     // Columns that come.

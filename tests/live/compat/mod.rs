@@ -13,21 +13,27 @@ mod lab;
 mod types;
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use galera_schema::ddl::{Flow, Rolling, Verdict};
 use galera_schema::sandbox::Error;
+use galera_schema::sql::ServerVersion;
 use libtest_mimic::Trial;
 
 use self::lab::{DATABASE, Direction, Experiment, Lab, Outcome, predict};
 use crate::servers;
-use crate::support::{other_server, trial};
+use crate::support::{other_server, trial, trial_within};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
-        trial("compat::verdicts_hold_on_a_live_cluster", verdicts_hold_on_a_live_cluster),
+        trial_within(
+            "compat::verdicts_hold_on_a_live_cluster",
+            Duration::from_secs(3600),
+            verdicts_hold_on_a_live_cluster,
+        ),
         trial("compat::verdicts_fit_the_recorded_outcomes", verdicts_fit_the_recorded_outcomes),
+        trial_within("compat::pairs_of_clauses_that_may_roll_do_no_harm", Duration::from_secs(3600), pairs_do_no_harm),
     ]
 }
 
@@ -37,9 +43,7 @@ async fn verdicts_fit_the_recorded_outcomes() -> Result<(), String> {
     for release in [servers::NEWER, servers::NEXT_SERIES] {
         let version = release.parse().unwrap();
         for experiment in types::experiments().iter().chain(&clauses::experiments()) {
-            let named = |sql: &str| sql.replace("$t", &format!("{DATABASE}.t")).replace("$p", &format!("{DATABASE}.p"));
-            let tables = named(&experiment.setup.join(";\n"));
-            let prediction = predict(version, &tables, &named(&experiment.alter), experiment.image);
+            let prediction = predicted(experiment, version);
             let mut recorded = experiment.expected_on(version).map(Some);
             match experiment.one_way {
                 Some(Direction::OldToNew) => recorded[1] = None,
@@ -53,11 +57,30 @@ async fn verdicts_fit_the_recorded_outcomes() -> Result<(), String> {
     Ok(())
 }
 
+fn predicted(experiment: &Experiment, version: ServerVersion) -> Rolling {
+    let named = |sql: &str| sql.replace("$t", &format!("{DATABASE}.t")).replace("$p", &format!("{DATABASE}.p"));
+    predict(version, &named(&experiment.setup.join(";\n")), &named(&experiment.alter), experiment.image)
+}
+
+async fn pairs_do_no_harm() -> Result<(), Error> {
+    let mut lab = Lab::up(other_server()).await?;
+    let (mut pairs, mut wrong) = (clauses::pairs(), Vec::new());
+    pairs.retain_mut(|pair| {
+        let prediction = predicted(pair, lab.version());
+        pair.window = prediction.window.is_some();
+        prediction.compatibility.verdict != Verdict::Unsafe
+    });
+    assert!(pairs.len() > 100, "only {} pairs may roll", pairs.len());
+    measure(&mut lab, pairs, &mut wrong).await?;
+    assert!(wrong.is_empty(), "MariaDB {}:\n{}", lab.version(), wrong.join("\n"));
+    Ok(())
+}
+
 async fn verdicts_hold_on_a_live_cluster() -> Result<(), Error> {
     let mut lab = Lab::up(other_server()).await?;
     let mut wrong = Vec::new();
     races(&mut lab, &mut wrong).await?;
-    experiments(&mut lab, &mut wrong).await?;
+    measure(&mut lab, [types::experiments(), clauses::experiments()].concat(), &mut wrong).await?;
     assert!(wrong.is_empty(), "MariaDB {}:\n{}", lab.version(), wrong.join("\n"));
     Ok(())
 }
@@ -100,9 +123,7 @@ async fn races(lab: &mut Lab, wrong: &mut Vec<String>) -> Result<(), Error> {
 }
 
 /// Rows of both sides: what was predicted for them against what became of them.
-async fn experiments(lab: &mut Lab, wrong: &mut Vec<String>) -> Result<(), Error> {
-    let mut experiments = types::experiments();
-    experiments.extend(clauses::experiments());
+async fn measure(lab: &mut Lab, mut experiments: Vec<Experiment>, wrong: &mut Vec<String>) -> Result<(), Error> {
     let mut tally = BTreeMap::new();
     // Those that lose a node take the longest.
     experiments.sort_by_key(|experiment| experiment.expected.contains(&Outcome::Lost));

@@ -1,6 +1,7 @@
 //! Runs that wait: paused, held, outside their window, throttled, detached, and without their terminal.
 
 mod catch_up;
+mod stall_limit;
 
 use std::io::{BufRead, BufReader, Lines};
 use std::path::{Path, PathBuf};
@@ -31,6 +32,7 @@ pub fn tests() -> Vec<Trial> {
         trial("long_runs::a_table_that_grows_in_the_wait_is_planned_anew", grown_in_the_wait),
         trial("long_runs::rows_that_the_migration_adds_count_for_its_stall", filled_then_altered),
         catch_up::benchmark(),
+        stall_limit::benchmark(),
     ]
 }
 

@@ -25,10 +25,11 @@
 //! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
 //! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, `either`: each write before it or after it, or `between`: also at an empty line in it |
 //! | `client may get` | errors that are right |
+//! | `server loses rows of` | a table of which the plain server is known to lose rows: more rows there count as its bug |
 
 use std::fmt;
 
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 12] = [
     "expect",
     "policy",
     "args",
@@ -40,6 +41,7 @@ const SETTINGS: [&str; 11] = [
     "client stops",
     "client twin",
     "client may get",
+    "server loses rows of",
 ];
 
 #[derive(Clone, Debug, Default, PartialEq)]

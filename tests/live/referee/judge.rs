@@ -26,6 +26,8 @@ pub enum Outcome {
     Undone,
     /// Both fail. The program has left the same, or has changed nothing.
     Failed,
+    /// It ran, and kept rows that the plain server is known to lose.
+    ServerBug,
     Different,
     /// No comparison could be made: a fault of the case, or of the referee.
     Broken,
@@ -251,7 +253,12 @@ async fn compare(
         (Some(_), 1..) if untouched => found.clear(),
         _ => {}
     }
+    let is_known = |text: &String| {
+        let of_table = |table: &str| text.starts_with(&format!("rows of {table}: "));
+        case.all("server loses rows of").any(of_table) && text.ends_with("is there 1 times in the place of 0")
+    };
     Ok(match error {
+        None if !found.is_empty() && found.iter().all(is_known) => Verdict::new(Outcome::ServerBug, found.join("; ")),
         _ if !found.is_empty() => different(found),
         Some(error) => Verdict::new(Outcome::Failed, error),
         None => Verdict::new(Outcome::Run, String::new()),

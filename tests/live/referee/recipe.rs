@@ -54,7 +54,7 @@ impl Recipe {
             seed,
             method,
             rows: dice.one_of(method.rows),
-            clients: dice.percent(if method.name == "toi" { 20 } else { 40 }),
+            clients: (seed / 10) % 2 == 1,
             migrate: dice.percent(8),
             merged: dice.percent(25),
             shapes: Vec::new(),
@@ -90,6 +90,7 @@ impl Recipe {
         };
         (!suited || methods.is_empty() || methods.contains(&self.method.name))
             && !(self.clients && shape.shuns("clients"))
+            && (self.clients || !shape.words("has").contains(&"needs-clients"))
             && !(self.migrate && shape.shuns("migrate"))
             && self.shapes.iter().all(|other| other.name != shape.name && shape.stands_beside(other))
             && shape.words("needs").iter().all(needed)
@@ -133,7 +134,9 @@ impl Recipe {
             settings.push(("through".into(), "migrate".into()));
         }
         if self.clients && settings.iter().all(|(key, _)| key != "client twin") {
-            settings.push(("client twin".into(), "between".into()));
+            // Where every statement goes out whole and at once, a write can fall between two, as on a single server.
+            let is_stretched = self.method.name != "toi" && !self.migrate;
+            settings.push(("client twin".into(), if is_stretched { "either" } else { "between" }.into()));
         }
         // The application must still be able to add a row.
         let probe = self.insert().replace("{n}", "9999");

@@ -8,7 +8,7 @@
 //! | `kind` | the kind of damage that it aims at |
 //! | `methods` | the methods that can be expected to take it; left out: all |
 //! | `weight` | how often it is drawn; left out: 10 |
-//! | `has`, `shuns` | properties that it gives the migration, and those that it cannot stand beside. Its name is one; so are `clients`, `migrate`, and `others` for any other change |
+//! | `has`, `shuns` | properties that it gives the migration, and those that it cannot stand beside. Its name is one; so are `clients`, `migrate`, and `others` for any other change. With `needs-clients` it is drawn only beside a client |
 //! | `needs` | traits that come with it |
 //! | `pick` | names between ` \| `, and lines of values for them: one line is drawn, and `{name}` stands for its value |
 //! | `column` | a column of the table `t` ` \| ` its value from `seq` ` \| ` the value that clients write |

@@ -76,6 +76,11 @@ impl Snapshot {
         found
     }
 
+    /// What CHECK TABLE has found.
+    pub fn corruption(&self) -> Vec<&String> {
+        self.0.values().flat_map(|object| &object.definition).filter(|line| line.starts_with("CHECK TABLE: ")).collect()
+    }
+
     pub fn definitions_unlike(&self, other: &Self) -> Vec<String> {
         self.unexplained(&[other]).into_iter().filter(|text| text.starts_with("definition")).collect()
     }

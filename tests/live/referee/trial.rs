@@ -13,11 +13,12 @@ use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::lock;
 
-const OUTCOMES: [(Outcome, &str); 6] = [
+const OUTCOMES: [(Outcome, &str); 7] = [
     (Outcome::Run, "run"),
     (Outcome::Refused, "refused"),
     (Outcome::Undone, "undone"),
     (Outcome::Failed, "failed-alike"),
+    (Outcome::ServerBug, "server-bug"),
     (Outcome::Different, "DIFFERENT"),
     (Outcome::Broken, "BROKEN"),
 ];

@@ -76,6 +76,7 @@ const QUICK: &[&str] = &[
     "sites::leftovers_are_named_and_purged",
     "verify::every_kind_of_difference_is_found_and_repaired",
     "verify_rows::a_stopped_comparison_goes_on_from_its_checkpoint",
+    "verify_rows::an_index_that_lacks_rows_is_found",
     "verify_rows::swapped_unique_values_*",
     "verify_rows::what_was_not_compared_is_not_equal",
 ];
@@ -83,6 +84,7 @@ const QUICK: &[&str] = &[
 const SEARCH: &[&str] = &[
     "balancer::maxscale_*",
     "balancer::proxysql_*",
+    "compat::pairs_*",
     "migrate::applications::*",
     "migrate::frameworks::*",
     "oracle::newest_servers::*",
@@ -94,6 +96,7 @@ const SCRIPT: &[&str] = &[
     "chaos::random_*",
     "hosts::*",
     "long_runs::catch_up::*",
+    "long_runs::stall_limit::*",
     "migrate::applications::large::*",
     "oracle::record",
     "oracle::suites_are_predicted",
