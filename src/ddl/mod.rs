@@ -30,7 +30,7 @@ pub(crate) use rewrite::shadow_column::{SHADOW_COLUMN_PREFIX, shadow_columns};
 pub use rewrite::shadow_column::{ShadowColumns, Shadowed};
 pub use rewrite::split_alter::{SplitPart, split};
 pub use time_zone::ZoneUse;
-pub(crate) use time_zone::{has_fixed_moment, zone_use};
+pub(crate) use time_zone::{has_fixed_moment, is_computed_in_zone, zone_use};
 pub(crate) use validate::{broken_keys, shared_cache};
 
 /// What the names of kept columns and tables begin with.

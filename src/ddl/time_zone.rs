@@ -156,7 +156,7 @@ fn is_filled_in_zone(table: &Table, new: &Column) -> bool {
 }
 
 /// Whether the session's time zone decides on the value of a generated column.
-pub(super) fn is_computed_in_zone(table: &Table, column: &Column) -> bool {
+pub(crate) fn is_computed_in_zone(table: &Table, column: &Column) -> bool {
     let inputs = table.inputs_of(column);
     let calls =
         |one: &Column| one.generated.iter().flat_map(|by| &by.functions).any(|name| Function::UsesZone.has(name));

@@ -163,8 +163,10 @@ async fn clients_that_write_meanwhile_lose_nothing() -> Result<(), String> {
 async fn a_join_fills_a_large_table_in_parts() -> Result<(), String> {
     let sandbox = shared().await;
     table(&sandbox, "rows_join", 60_000).await;
-    let sql = "CREATE TABLE names (id INT PRIMARY KEY, of INT, title VARCHAR(50)); INSERT INTO names SELECT id, id, CONCAT('a ', id) FROM t; \
-               UPDATE t AS x JOIN names ON names.of = x.id SET x.name = names.title WHERE x.n = 0 OR x.n = 1; \
+    // Two migrations: in one, the DELETE would take away rows that the INSERT has read, and the plan would ask.
+    let copy = "CREATE TABLE names (id INT PRIMARY KEY, of INT, title VARCHAR(50)); INSERT INTO names SELECT id, id, CONCAT('a ', id) FROM t";
+    schema(&sandbox, &["apply", "--yes", "--database", "rows_join", "-e", copy]).expect_code(0);
+    let sql = "UPDATE t AS x JOIN names ON names.of = x.id SET x.name = names.title WHERE x.n = 0 OR x.n = 1; \
                DELETE x FROM t AS x JOIN names ON names.id = x.id WHERE names.id > 90000; \
                CREATE TABLE sums (n INT PRIMARY KEY, many INT); INSERT INTO sums SELECT n, COUNT(*) FROM t GROUP BY n";
     let ran = schema(&sandbox, &["apply", "--yes", "--database", "rows_join", "-e", sql]).expect_code(0);

@@ -12,6 +12,7 @@ use super::safe_pairs::is_safe;
 use super::targets::Unfilled;
 use super::transactions::tables;
 use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
+use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, ColumnDefault, Lookup};
 use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb};
@@ -71,7 +72,7 @@ impl RowHistory {
 
     /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
     fn is_theirs(&self, table: &TableName, column: Option<&str>) -> bool {
-        let Some(table) = self.written.get(table) else { return false };
+        let Some(table) = self.written.get(table).filter(|it| !it.table.starts_with(KEPT_PREFIX)) else { return false };
         match self.today.table(Some(&table.database), &table.table) {
             Lookup::Known(known) => known.incomplete || column.is_none_or(|column| known.column(column).is_some()),
             Lookup::Absent | Lookup::View | Lookup::Sequence => false,
@@ -322,7 +323,7 @@ impl RowHistory {
                 }
                 None => (table.to_string(), Writes::all()),
             };
-            let by = later.map_or(Remover::SchemaChange, |_| Remover::RowChange { after_copy: earlier.copies_rows });
+            let by = later.map_or(Remover::SchemaChange, |_| Remover::RowChange);
             let purpose = |in_use| Purpose::Source { what: what.clone(), for_good: gone.for_good, in_use, by };
             let mut from = earlier.statement;
             if let Some((until, Some(catch_up))) = &earlier.ended

@@ -53,10 +53,7 @@ pub(super) enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remover {
     SchemaChange,
-    /// `after_copy`: an INSERT .. SELECT has read the source.
-    RowChange {
-        after_copy: bool,
-    },
+    RowChange,
 }
 
 /// A request for triggers that record or reject client writes between two statements, before methods and privileges are known.
@@ -85,13 +82,10 @@ impl WantedWatch {
         };
         let Some(same) = watches.iter_mut().find(is_same) else { return watches.push(self) };
         same.from = same.from.min(self.from);
-        if let (Purpose::Source { in_use, by, .. }, Purpose::Source { in_use: also, by: other, .. }) =
+        if let (Purpose::Source { in_use, .. }, Purpose::Source { in_use: also, .. }) =
             (&mut same.purpose, self.purpose)
         {
             *in_use |= also;
-            if other == (Remover::RowChange { after_copy: true }) {
-                *by = other;
-            }
         }
     }
 

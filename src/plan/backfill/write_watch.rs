@@ -79,7 +79,9 @@ impl WantedWatch {
             return Outcome::Unwatched(None);
         }
         if let Some(why) = self.objection(within, situation) {
-            return self.without_triggers(long, &why, situation);
+            // A table copy leaves clients as much time to write as a large backfill does.
+            let copies = within.iter().any(|one| one.method == Method::PtOsc);
+            return self.without_triggers(long || copies, &why, situation);
         }
         // A replay would run the triggers of the table once more.
         let has_triggers =
@@ -105,17 +107,13 @@ impl WantedWatch {
         Outcome::Watched(self.watch(number, replay, situation.home), reason)
     }
 
-    /// Whether the run sends these statements as the plain client does, so that it stretches nothing.
+    /// Whether no write of a client can come between what the watch would protect.
     fn is_needless(&self, within: &[PlannedStatement]) -> bool {
         let is_chunked = |one: &PlannedStatement| one.decided_by.iter().any(|code| code == IN_CHUNKS);
-        let is_stretched =
-            |one: &PlannedStatement| is_chunked(one) || !matches!(one.method, Method::Toi | Method::Rows);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows.as_ref()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
         match self.purpose {
-            Purpose::Source { by: Remover::RowChange { after_copy }, .. } => {
-                is_one_transaction || !after_copy && !within.iter().any(is_stretched)
-            }
+            Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
             Purpose::Key => !within.iter().any(is_chunked),
             _ => false,
         }
@@ -180,7 +178,7 @@ impl WantedWatch {
             Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(
                 COPIED_MEANWHILE,
                 format!(
-                    "Statement {from} backfills many rows from {what}, which this statement takes away. What clients write \
+                    "Statement {from} backfills from {what}, which this statement takes away. What clients write \
                      there meanwhile would be lost. {why} Run this statement as a migration of its own when no client \
                      uses the old place any more, or accept the loss: --accept {COPIED_MEANWHILE}."
                 ),

@@ -1,5 +1,6 @@
 //! The values of a table copy: which columns are copied, in which chunks, and the proof that they are what ALTER TABLE stores.
 
+use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, KeyPart, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, is_text, may_be_misprinted, stored};
 use crate::plan::LateCheck;
@@ -91,6 +92,15 @@ impl<'t> Values<'t> {
             let (name, from, to) = (&old.name, &old.data_type, &new.data_type);
             if !conversion(from, to, "c").is_some_and(|conversion| conversion.assignable) {
                 found.push(format!("Only ALTER TABLE itself is known to convert `{name}` from {from} to {to}."));
+            }
+        }
+        let is_stored = |column: &&Column| column.generated.is_some() && !column.is_virtual();
+        for new in self.after.columns.iter().filter(is_stored) {
+            if is_computed_in_zone(self.after, new) && !self.is_computed_as_before(new) {
+                found.push(format!(
+                    "`{}` depends on the time zone, so the nodes would store different values for a client that has its own.",
+                    new.name
+                ));
             }
         }
         for old in self.before.columns.iter() {
