@@ -84,6 +84,8 @@ pub(super) enum MethodArg {
     Toi,
     /// Rolling Schema Upgrade: node by node, out of the load balancer.
     Rsu,
+    /// A second table is filled in chunks and swapped in, for ALTER TABLE; other statements as in auto.
+    ShadowTable,
     /// pt-online-schema-change of Percona Toolkit copies the table in chunks, for ALTER TABLE; other statements as in auto.
     PtOsc,
 }
@@ -94,6 +96,7 @@ impl From<MethodArg> for Override {
             MethodArg::Auto => Self::Auto,
             MethodArg::Toi => Self::Toi,
             MethodArg::Rsu => Self::Rsu,
+            MethodArg::ShadowTable => Self::ShadowTable,
             MethodArg::PtOsc => Self::PtOsc,
         }
     }

@@ -83,7 +83,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         };
         let is_set = divisible.sets.iter().any(|set| set.eq_ignore_ascii_case(&column.name));
         let moves = change.verb == Verb::Update && column.on_update_now;
-        let kind = match kind(&column.data_type) {
+        let kind = match key_kind(&column.data_type) {
             Some(kind) if !is_set && !moves => kind,
             // A key prefix with an AUTO_INCREMENT column is enough to chunk by: each value normally has one row.
             _ if counted => break,
@@ -116,7 +116,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
     })
 }
 
-fn kind(data_type: &ColumnType) -> Option<KeyKind> {
+pub(crate) fn key_kind(data_type: &ColumnType) -> Option<KeyKind> {
     use BaseType as T;
     Some(match data_type.base {
         T::Float | T::Double if data_type.decimals.is_none() => KeyKind::Float,

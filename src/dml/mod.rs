@@ -14,6 +14,7 @@ mod statement;
 mod update;
 
 pub(crate) use chunkable::assigned_by_trigger;
+pub(crate) use chunks::key_kind;
 pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
 pub use clauses::Head;
 pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, without_limit, written_rows};

@@ -21,6 +21,7 @@ pub use apply::resume::remaining::{Remaining, Way};
 pub use apply::resume::take_over::{Takeover, forget, take_over, take_over_as};
 pub use apply::{apply, apply_paced, balancers};
 pub(crate) use commands::leftovers::leftovers;
+pub(crate) use commands::scarce_ids::scarce_ids;
 pub use runtime::open_run::cut_off;
 pub(crate) use runtime::open_run::{open_run, title_of};
 pub use runtime::recorder::{Recorder, now};

@@ -194,6 +194,9 @@ pub enum Event {
         rows: u64,
         /// Since this try began.
         seconds: f64,
+        /// Only for the backfill of a shadow table, which copies every row that it reads.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pace: Option<CopyPace>,
     },
     /// The rows have changed, once.
     RowsFinished {
@@ -335,4 +338,22 @@ pub struct Stamped {
 pub trait EventSink {
     /// One event, in order.
     fn event(&mut self, event: &Stamped);
+}
+
+/// How fast a table is copied, and how long that will go on.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct CopyPace {
+    /// The table's rows by the server's statistics.
+    pub rows_expected: u64,
+    pub rows_per_second: u64,
+    pub seconds_left: u64,
+}
+
+impl CopyPace {
+    /// `copied` includes `before`, the rows of earlier attempts. `seconds` is the time of this attempt.
+    pub(crate) fn of(expected: u64, before: u64, copied: u64, seconds: f64) -> Self {
+        let rows_per_second = (copied.saturating_sub(before) as f64 / seconds) as u64;
+        let rows_expected = expected.max(copied);
+        Self { rows_expected, rows_per_second, seconds_left: (rows_expected - copied) / rows_per_second.max(1) }
+    }
 }

@@ -8,12 +8,14 @@ use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
+use super::method::swaps;
 use super::rewrite::deterministic::runs_triggers;
 use super::{
-    Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
-    Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy, Question,
-    ROLL_UNSAFE, Rolling, RowWork, Situation, Split, SplitStatement, StallModel, StatementRole, TRIGGER_FAILS,
-    TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, seconds, verify_rows,
+    Amount, Analysis, COPY_STALL_SECONDS, COPY_TOOL, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed,
+    Estimate, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy,
+    Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel, StatementRole,
+    TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, seconds,
+    verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
@@ -26,8 +28,15 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
     let to_innodb: Vec<usize> = to_innodb.map(|analysis| analysis.index).collect();
-    let mut statements: Vec<PlannedStatement> =
-        analyses.into_iter().map(|analysis| planned(analysis, situation)).collect();
+    let mut decisions: Vec<Decision> =
+        analyses.iter().map(|analysis| verdict(analysis, size(analysis, situation), situation)).collect();
+    let shadow_tables = swaps::join(&analyses, &mut decisions, situation);
+    let mut statements: Vec<PlannedStatement> = analyses
+        .into_iter()
+        .zip(decisions)
+        .map(|(analysis, decision)| planned(analysis, decision, situation))
+        .collect();
+    swaps::attach(shadow_tables, &mut statements);
     backfill::watches(&watching, &mut statements, situation);
     verify_rows::add(&mut statements, &to_innodb, situation);
     let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
@@ -78,16 +87,17 @@ fn facts_of<'s>(table: &TableName, situation: &Situation<'s>) -> Option<Cow<'s, 
     })
 }
 
-fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
+fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>) -> PlannedStatement {
     // A statement that conflicts with its table or its rows must be fixed first: no other method is worth suggesting.
     let refusing = analysis.refusing();
     let fits = refusing.is_empty() && !situation.obstacles.contains_key(&analysis.index);
     let size = size(&analysis, situation);
-    let mut decision = verdict(&analysis, size, situation);
     if decision.method == Method::Refuse && fits {
         decision.reasons.extend(why_not_online(&analysis, situation));
     }
     let estimate = price(&analysis, size, decision.method, situation);
+    let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
+    let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
     let split = split(&analysis, size, situation);
     let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&analysis, size));
     let rows = analysis.backfill.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork {
@@ -147,9 +157,10 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
     }
     let mut alternatives = decision.alternatives;
     if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
-        alternatives.splice(0..0, analysis.methods.alternatives);
-    } else if decision.method == Method::ShadowColumn {
-        // Still suggest appending the ENUM or SET members instead: that is much faster than a shadow column.
+        alternatives
+            .splice(0..0, analysis.methods.alternatives.into_iter().filter(|it| suits_pt_osc || it.code != COPY_TOOL));
+    } else if matches!(decision.method, Method::ShadowColumn | Method::ShadowTable) {
+        // Still suggest appending the ENUM or SET members instead: that is much faster than a backfill.
         alternatives.extend(analysis.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
@@ -158,7 +169,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
         execute: match (&copy, &shadow_column) {
             (Some(copy), _) => copy.command(),
             (_, Some(new)) => new.texts(),
-            _ if analysis.role == StatementRole::Change => {
+            _ if analysis.role == StatementRole::Change && decision.method != Method::ShadowTable => {
                 let lifted = analysis.methods.lift_at.filter(|_| decision.method == Method::Toi);
                 lifted.map_or(analysis.judgement.execute.clone(), |at| without_limit(&analysis.judgement.execute, at))
             }
@@ -192,6 +203,7 @@ fn planned(analysis: Analysis, situation: &Situation<'_>) -> PlannedStatement {
             .map(ConversionWindow::from),
         guards,
         shadow_column,
+        shadow_tables: Vec::new(),
         copy,
         late_checks,
         sweeps: Vec::new(),
@@ -442,7 +454,9 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let without_triggers = facts.filter(|_| !analysis.has_triggers(situation.sizes));
     let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
+    let shadow_table = analysis.alter_step(situation).map(|step| ShadowTable::of(&[(analysis.index, step?)]).map(drop));
     decide(&Question {
+        shadow_table: shadow_table.as_ref(),
         // On an empty table any statement is as brief as a metadata change.
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
         stays_here: stays_here.as_ref(),
@@ -498,6 +512,11 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
         Method::ShadowColumn => {
             let swap = Job::default().overhead(&situation.rates.costs);
             (Some(swap), in_chunks.map(|fill| 2.5 * fill + 4.0 * swap))
+        }
+        Method::ShadowTable => {
+            // A swap with its preparation and clean-up is about ten brief statements in TOI.
+            let brief = Job::default().overhead(&situation.rates.costs);
+            (Some(COPY_STALL_SECONDS), in_chunks.map(|fill| fill + 10.0 * brief))
         }
         Method::PtOsc => {
             (Some(COPY_STALL_SECONDS), copy_seconds(&analysis.job, size.amount, situation.memory, &situation.rates))

@@ -419,6 +419,19 @@ pub struct CopyFacts {
 }
 
 /// A node of a healthy cluster of three, with nothing to be said against it.
+/// An AUTO_INCREMENT column that has used three quarters of its values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ScarceIds {
+    pub table: TableName,
+    pub column: String,
+    pub next: u64,
+    pub largest: u64,
+    /// How many more rows can get a value.
+    pub rows_left: u64,
+    /// The statements that make the column, and those that refer to it, BIGINT.
+    pub migration: String,
+}
+
 #[cfg(test)]
 pub fn healthy(name: &str) -> NodeObservation {
     let globals = [

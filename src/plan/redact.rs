@@ -36,6 +36,7 @@ impl Plan {
                 .chain(&mut statement.source.session)
                 .chain(&mut statement.source.written)
                 .chain(replayed(&mut statement.watches))
+                .chain(statement.shadow_tables.iter_mut().flat_map(|table| &mut table.alters))
                 .for_each(hide);
         }
         plan.hide_basis();
@@ -72,6 +73,7 @@ impl Plan {
             // Blank these texts instead of removing them, so that a resumed run stops where it needs one.
             let texts =
                 statement.source.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
+            let texts = texts.chain(statement.shadow_tables.iter_mut().flat_map(|table| &mut table.alters));
             texts.filter(|sql| may_hold_secret(sql)).for_each(String::clear);
         }
         plan.hide_basis();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
 use super::files::planned::PlannedFiles;
-use super::{LateCheck, Need, Policy, Rates, StallModel, TableCopy};
+use super::{LateCheck, Need, Policy, Rates, ShadowTable, StallModel, TableCopy};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::dml::{Chunks, Routine};
@@ -26,6 +26,9 @@ pub enum Method {
     /// A column is filled beside the old one, and takes its name everywhere at once.
     #[serde(rename = "NEW-COLUMN")]
     ShadowColumn,
+    /// A second table is filled beside the old one, and takes its name everywhere at once.
+    #[serde(rename = "SHADOW-TABLE")]
+    ShadowTable,
     /// Percona Toolkit's pt-online-schema-change copies the table, and the run swaps the copy in.
     #[serde(rename = "PT-OSC")]
     PtOsc,
@@ -42,6 +45,7 @@ impl Method {
             Self::Toi => "TOI",
             Self::Rsu => "RSU",
             Self::ShadowColumn => "NEW-COLUMN",
+            Self::ShadowTable => "SHADOW-TABLE",
             Self::PtOsc => "PT-OSC",
             Self::Rows => "ROWS",
             Self::Refuse => "REFUSE",
@@ -50,7 +54,7 @@ impl Method {
 
     /// Whether the method copies rows online, and then swaps the copy in with one statement.
     pub(crate) const fn swaps(self) -> bool {
-        matches!(self, Self::ShadowColumn | Self::PtOsc)
+        matches!(self, Self::ShadowColumn | Self::ShadowTable | Self::PtOsc)
     }
 }
 
@@ -337,6 +341,9 @@ pub struct PlannedStatement {
     /// The SQL of the shadow-column method, where that is chosen.
     #[serde(rename = "new_column", default, skip_serializing_if = "Option::is_none")]
     pub shadow_column: Option<ShadowColumn>,
+    /// The shadow tables of a swap, on its first statement. The other statements of that swap have the method and no tables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shadow_tables: Vec<ShadowTable>,
     /// The request for pt-online-schema-change, where that method is chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<TableCopy>,
@@ -524,6 +531,7 @@ impl Plan {
                 && one.source.database == other.source.database
                 && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
                 && (&one.copy, &one.rollback) == (&other.copy, &other.rollback)
+                && one.shadow_tables == other.shadow_tables
         };
         self.passes == other.passes
             && self.statements.len() == other.statements.len()
@@ -555,6 +563,8 @@ pub enum Override {
     Toi,
     /// Everything by RSU.
     Rsu,
+    /// Every ALTER TABLE through a shadow table; the plan chooses for other statements.
+    ShadowTable,
     /// Every ALTER TABLE by a copying tool; the plan chooses for other statements.
     PtOsc,
 }
@@ -680,6 +690,9 @@ pub struct RowWork {
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
+    /// For the backfill of a shadow table: the query that locks a chunk's rows first, in two halves around the chunk's range.
+    #[serde(skip)]
+    pub lock: Option<(String, String)>,
 }
 
 impl RowWork {

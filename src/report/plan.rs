@@ -314,7 +314,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     let mixes = match statement.method {
         Method::Rsu | Method::Refuse => true,
         Method::Toi => statement.rsu.verdict == ddl::Verdict::Unsafe,
-        Method::ShadowColumn | Method::PtOsc | Method::Rows => false,
+        Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Rows => false,
     };
     if mixes {
         for condition in &statement.rsu.conditions {

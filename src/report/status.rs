@@ -9,11 +9,14 @@ use serde_json::{Value, json};
 
 use super::Style;
 use super::grid::Grid;
+use super::printable;
 use crate::ddl::Kept;
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::facts::ScarceIds;
 use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
+use crate::plan::thousands;
 use crate::run::OpenRun;
 use crate::verify::Leftover;
 
@@ -30,6 +33,7 @@ pub struct Status {
     pub kept: Seen<Vec<Kept>>,
     /// What runs have left, and no open run needs.
     pub leftovers: Vec<Leftover>,
+    pub scarce_ids: Vec<ScarceIds>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -289,6 +293,14 @@ pub fn human(status: &Status, style: Style) -> String {
     for contradiction in status.contradictions() {
         let _ = writeln!(out, "{} {contradiction}", style.warn("!"));
     }
+    for ScarceIds { table, column, next, largest, rows_left, migration } in &status.scarce_ids {
+        let (percent, rows) = (next.min(largest) * 100 / largest, thousands(rows_left));
+        let text = format!(
+            "{table}.{column} has used {percent} % of its values. About {rows} more rows fit, because the nodes take turns with \
+             the numbers. Widen it with this migration: {migration}"
+        );
+        let _ = writeln!(out, "{} {}", style.warn("!"), printable(&text));
+    }
     out
 }
 
@@ -341,6 +353,7 @@ pub fn json(status: &Status) -> Value {
         "journal_error": status.run.as_ref().err().map(|why| &why.why),
         "kept": status.kept.as_ref().ok().map(|kept| super::keep_dropped::json(kept)),
         "leftovers": status.leftovers,
+        "scarce_ids": status.scarce_ids,
         "contradictions": status.contradictions(),
     })
 }

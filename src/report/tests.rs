@@ -93,6 +93,7 @@ fn the_status_of_a_cluster() {
         run: Ok(None),
         kept: Ok(Vec::new()),
         leftovers: Vec::new(),
+        scarce_ids: Vec::new(),
         at: "2026-11-30T09:00:00Z".parse().unwrap(),
     };
     insta::assert_snapshot!(status::human(&status, PAGE));
@@ -147,6 +148,7 @@ fn the_status_at_80_columns() {
         run: Ok(Some(run)),
         kept: Ok(Vec::new()),
         leftovers: Vec::new(),
+        scarce_ids: Vec::new(),
         at: "2026-12-26T09:00:00Z".parse().unwrap(),
     };
     insta::assert_snapshot!(at_80_columns(|style| status::human(&status, style)));
@@ -218,7 +220,7 @@ fn the_events_of_a_run() {
         Event::Admitted { node: node(), seconds: 0.1 },
         Event::Settling { node: node(), seconds: 10.0 },
         Event::RowsStarted { node: node(), statement: 3, sql: "UPDATE users SET name = 'x'".into() },
-        Event::RowsProgress { statement: 3, rows: 400, seconds: 1.0 },
+        Event::RowsProgress { statement: 3, rows: 400, seconds: 1.0, pace: None },
         Event::RowsFinished { statement: 3, rows: 900, seconds: 2.0 },
         Event::WindowClosed {},
         Event::Unguarded { tables: vec!["app.orders".into()] },

@@ -62,7 +62,7 @@ impl MethodState {
     pub(super) fn new(method: Option<Method>) -> Self {
         match method {
             Some(Method::Rsu) => Self::Rsu(Rsu::default()),
-            Some(Method::ShadowColumn | Method::PtOsc) => Self::Copy(Copying::default()),
+            Some(Method::ShadowColumn | Method::ShadowTable | Method::PtOsc) => Self::Copy(Copying::default()),
             Some(Method::Rows) => Self::Rows(Rows::default()),
             Some(Method::Toi | Method::Refuse) | None => Self::Toi(Toi::default()),
         }

@@ -61,6 +61,7 @@ mod running;
 mod sandbox;
 #[path = "../servers.rs"]
 mod servers;
+mod shadow_table;
 mod sites;
 mod support;
 mod triggers;
@@ -86,6 +87,7 @@ fn areas() -> Vec<Trial> {
         compat::tests(),
         sites::tests(),
         releases::tests(),
+        shadow_table::tests(),
         referee::tests(),
         faults::tests(),
         conversion::tests(),

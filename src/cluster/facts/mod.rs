@@ -9,6 +9,7 @@ use std::time::Duration;
 
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
+pub(crate) use tables::counters;
 pub use tables::{Tables, TablesSeen, tables};
 
 use super::{ClusterError, Connector, Node, Session};

@@ -225,3 +225,14 @@ async fn without_dictionary(
     }
     Ok(())
 }
+
+/// The next AUTO_INCREMENT value of each table that InnoDB has in memory. `information_schema.tables` would open all tables.
+pub(crate) async fn counters(session: &mut Session) -> Result<Vec<(TableName, u64)>, ClusterError> {
+    const COUNTERS: &str = "SELECT name, autoinc FROM information_schema.innodb_sys_tablestats WHERE autoinc > 1";
+    let mut found = Vec::new();
+    for row in session.query(COUNTERS).await?.iter() {
+        let next = row.get(1)?;
+        found.extend(filename::table(&row.get::<String>(0)?).map(|table| (table, next)));
+    }
+    Ok(found)
+}

@@ -6,8 +6,8 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::engine::open_run;
-use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::TableName;
+use crate::plan::{GUARD_PREFIX, SHADOW_TABLE_PREFIX};
 use crate::verify::Leftover;
 
 /// The leftovers on all reachable nodes, in an order in which they can be dropped. Empty while a run is open, or may be.
@@ -28,14 +28,16 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     let begins = |column: &str, prefix: &str| format!("LEFT({column}, {}) = '{prefix}'", prefix.len());
     let mut tables = Vec::new();
     let sql = format!(
-        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema = {} AND {} OR table_name \
+        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema = {} AND {} OR {} OR table_name \
          REGEXP '^_.+_[0-9a-f]{{6}}_(new|old)$'",
         quote_text(journal),
-        begins("table_name", GUARD_PREFIX)
+        begins("table_name", GUARD_PREFIX),
+        begins("table_name", SHADOW_TABLE_PREFIX)
     );
     for row in session.query(&sql).await?.iter() {
         let table = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
-        if table.table.starts_with(GUARD_PREFIX) || is_copy_of_a_run(session, journal, &table).await? {
+        let is_own = [GUARD_PREFIX, SHADOW_TABLE_PREFIX].iter().any(|prefix| table.table.starts_with(prefix));
+        if is_own || is_copy_of_a_run(session, journal, &table).await? {
             tables.push(table);
         }
     }

@@ -4,3 +4,4 @@ pub(crate) mod balancer_check;
 pub mod calibrate;
 pub mod keep_dropped;
 pub(crate) mod leftovers;
+pub(crate) mod scarce_ids;

@@ -48,7 +48,7 @@ use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
-use crate::plan::{Analyzer, Named, Override, Plan, Rates, named_in_plan, reanalyze};
+use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, named_in_plan, reanalyze};
 use crate::sql::{Dialect, ServerVersion};
 
 /// The default timeout for queries that check rows.
@@ -231,7 +231,11 @@ pub(crate) fn recheck<'a>(
         let programs = tables.program_texts();
         let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &programs, &planning.profile));
         let analyses = analyze(&mut tables.catalog)?;
-        let rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
+        let mut rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
+        // A plan that has chosen pt-osc or a roll keeps it, also where a new plan would take a shadow table.
+        if saved.statements.iter().all(|statement| statement.method != Method::ShadowTable) {
+            rehearsed.analyses.iter_mut().for_each(|analysis| analysis.methods.alter_step = None);
+        }
         decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
     })
 }

@@ -65,7 +65,7 @@ pub(super) async fn ask(
     (found, misfit)
 }
 
-/// Rules out the shadow column and pt-osc for statements with rows that they might convert differently from ALTER TABLE. Only
+/// Rules out the shadow column and both table copies for statements with rows that they might convert differently from ALTER TABLE. Only
 /// statements for which `plan` chose one of them are checked. Returns whether the plan must be built again.
 ///
 /// Checks that cannot run now, or that time out, are repeated by the run before it begins the statement.
@@ -82,7 +82,7 @@ pub(super) async fn rule_out_copies(
             match (&planned.shadow_column, analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
                 (_, None) => continue,
                 (Some(shadow), _) => shadow.irregular.clone(),
-                (_, Some((before, after))) if planned.copy.is_some() => Values { before, after }.irregular(),
+                (_, Some((before, after))) if planned.method.swaps() => Values { before, after }.irregular(),
                 _ => continue,
             };
         let end = Instant::now() + wish.check_timeout;
@@ -91,6 +91,7 @@ pub(super) async fn rule_out_copies(
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
+            analysis.methods.alter_step = analysis.methods.alter_step.take().map(|_| Err(text.clone()));
             analysis.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
             analysis.methods.alternatives.retain(|other| other.code != COPY_TOOL);
             if analysis.methods.shadow_column.take().is_some() {

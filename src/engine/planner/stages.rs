@@ -16,6 +16,7 @@ use crate::config::Settings;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::engine::runtime::pt_osc;
+use crate::engine::runtime::shadow_table;
 use crate::engine::scratch::expand_calls::expand_calls;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text};
@@ -217,15 +218,23 @@ impl<'a> Planning<'a> {
         let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
         let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
         let mut plan = build(analyses.clone(), &situation);
-        // pt-osc is slow to start, so look for it only if a statement could use it.
-        let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
-        if plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
-            situation.copies = true;
+        let (connector, nodes) = (self.connector, &self.cluster.nodes);
+        // Each round rules out a method for some statements, and they fall to the next one.
+        loop {
+            let mut changed = shadow_table::preflight::rule_out(connector, self.spare, nodes, &plan, &mut analyses)
+                .await
+                || row_checks::rule_out_copies(connector, self.spare, &plan, &mut analyses, &self.choices).await;
+            // pt-osc is slow to start, so look for it only if a statement could use it.
+            let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
+            if !changed && plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
+                (situation.copies, changed) = (true, true);
+            }
+            if !changed {
+                break;
+            }
             plan = build(analyses.clone(), &situation);
         }
-        if row_checks::rule_out_copies(self.connector, self.spare, &plan, &mut analyses, &self.choices).await {
-            plan = build(analyses, &situation);
-        }
+        shadow_table::family::advise(connector, self.spare, &mut plan, &analyses).await;
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }

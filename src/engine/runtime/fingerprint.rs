@@ -3,8 +3,8 @@
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
-use crate::plan::PlannedStatement;
 use crate::plan::facts::TableName;
+use crate::plan::{OLD_TABLE_PREFIX, PlannedStatement, SHADOW_TABLE_PREFIX};
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
 
 /// The database objects that the statements of a pass affect.
@@ -18,6 +18,8 @@ pub(crate) struct Objects {
     passing: Vec<(String, String)>,
     /// The tables with a temporary shadow column, which is left out of the fingerprint.
     hiding: Vec<TableName>,
+    /// The pass has shadow tables. They are left out, and so are triggers and foreign keys, which change their names on the way.
+    has_shadow_tables: bool,
 }
 
 /// Whether a statement is about accounts.
@@ -69,7 +71,12 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     // CREATE TRIGGER locks its table, so that table is checked for blockers too.
     let triggers = statements.iter().filter(|statement| statement.effect.kind == Kind::CreateTrigger);
     tables.extend(triggers.filter_map(|statement| statement.effect.names.get(1).cloned()));
-    Objects { tables, scope, passing, hiding }
+    // A swap alters the children of its tables too.
+    let shadow_tables = || statements.iter().flat_map(|statement| &statement.shadow_tables);
+    for child in shadow_tables().flat_map(|table| &table.children) {
+        tables.extend((!tables.contains(child)).then(|| child.clone()));
+    }
+    Objects { tables, scope, passing, hiding, has_shadow_tables: shadow_tables().next().is_some() }
 }
 
 /// A fingerprint over the definitions of the objects as the node holds them now.
@@ -77,7 +84,7 @@ pub(crate) async fn fingerprint(session: &mut Session, objects: &Objects) -> Res
     fingerprint_of(snapshot(session, &objects.scope).await?, objects, session.node())
 }
 
-/// The fingerprint of a snapshot that was already read, without pt-osc's triggers and shadow columns.
+/// The fingerprint of a snapshot that was already read, without the temporary objects of a copy.
 pub(super) fn fingerprint_of(
     mut snapshot: SchemaSnapshot,
     objects: &Objects,
@@ -94,11 +101,27 @@ pub(super) fn fingerprint_of(
             *sql = sql.lines().filter(|line| !line.trim_start().starts_with(&hidden)).collect::<Vec<_>>().join("\n");
         }
     }
+    if objects.has_shadow_tables {
+        without_handover(&mut snapshot);
+    }
     snapshot.fingerprint().ok_or_else(|| {
         ClusterError::Unsupported(format!(
             "The definition of an object on node {node} cannot be read, so it cannot be compared."
         ))
     })
+}
+
+/// Leaves out shadow tables, old tables, triggers and foreign keys.
+fn without_handover(snapshot: &mut SchemaSnapshot) {
+    let is_temporary = |name: &str| name.starts_with(SHADOW_TABLE_PREFIX) || name.starts_with(OLD_TABLE_PREFIX);
+    snapshot.objects.retain(|object, _| object.kind != ObjectKind::Trigger && !is_temporary(&object.name));
+    let is_foreign_key = |line: &&str| line.trim_start().starts_with("CONSTRAINT ") && line.contains(" FOREIGN KEY (");
+    for definition in snapshot.objects.values_mut() {
+        if let Definition::Known { sql, .. } = definition {
+            let lines = sql.lines().filter(|line| !is_foreign_key(line)).map(|line| line.trim_end_matches(','));
+            *sql = lines.collect::<Vec<_>>().join("\n");
+        }
+    }
 }
 
 #[cfg(test)]

@@ -16,5 +16,6 @@ pub(crate) mod recorder;
 mod replicas;
 pub(crate) mod reporter;
 pub(crate) mod sampler;
+pub(crate) mod shadow_table;
 pub(crate) mod signals;
 pub(super) mod upgrade_record;

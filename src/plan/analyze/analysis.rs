@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::time_zone::OWN_TIME_ZONE;
 use crate::ddl::model::Table;
 use crate::ddl::{
-    DeterministicRewrite, Judgement, Loss, Preparation, Reason, Refusal, Rollback, Rolling, SplitPart, ZoneUse,
+    DeterministicRewrite, Judgement, Loss, Preparation, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Refusal, Rollback,
+    Rolling, SplitPart, ZoneUse,
 };
 use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
-    DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet, ScratchResult,
-    ShadowColumn, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
+    AlterStep, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, Override, RowWork, Rows, RowsMet,
+    ScratchResult, ShadowColumn, Situation, StatementEffect, StatementRole, StatementSource, Strategy, TableCopy,
+    WantedWatch,
 };
 use crate::sql::Dialect;
 
@@ -39,6 +42,8 @@ pub struct Analysis {
     pub judgement: Judgement,
     /// What the server did with the statement on empty copies of its tables.
     pub rehearsal: ScratchResult,
+    /// The table's definition before the statement.
+    pub before: Option<Arc<Table>>,
     /// The table's definition after the statement, as far as the rules know it.
     pub after: Option<Arc<Table>>,
     /// The work that the statement causes on a node, for the estimate.
@@ -132,6 +137,8 @@ pub struct MethodFacts {
     pub shadow_column: Option<ShadowColumn>,
     /// Why shadow columns are not possible, as a fragment of a message.
     pub no_shadow: Option<String>,
+    /// The statement as a shadow table would run it, or why none can. `None` for anything but ALTER TABLE.
+    pub alter_step: Option<Result<AlterStep, String>>,
     /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
     pub copy: Option<Result<TableCopy, Vec<Reason>>>,
     /// Other ways to make the change, as advice for the user.
@@ -170,6 +177,31 @@ impl Analysis {
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());
         self.new_trigger || names.any(|name| today.get(name).is_some_and(|facts| !facts.triggers.is_empty()))
+    }
+
+    /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
+    /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
+    pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
+        let step = self.methods.alter_step.as_ref()?;
+        let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
+        if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
+            return None;
+        }
+        // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
+        let is_about_rows = |reason: &&Reason| match reason.code.as_str() {
+            ROWS_DIFFER | ROWS_DIFFER_IN_ROLL => true,
+            OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
+            _ => false,
+        };
+        let objection = if situation.wanted != Override::ShadowTable && !situation.policy.allows(Strategy::ShadowTable)
+        {
+            Some("The policy forbids it (forbid).".to_owned())
+        } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
+            Some("A trigger uses what the statement takes away.".to_owned())
+        } else {
+            self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
+        };
+        Some(objection.map_or_else(|| step.as_ref().map_err(Clone::clone), Err))
     }
 
     /// Whether the server would accept the statement, as far as its text and the tables show.

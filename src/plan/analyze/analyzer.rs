@@ -25,10 +25,10 @@ use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
 use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
-    Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent, PartOf,
-    RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect, StatementRole,
-    StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits, needs, role,
-    table_copy,
+    AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent,
+    PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
+    StatementRole, StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits,
+    needs, role, table_copy,
 };
 use crate::sql::{Dialect, Position};
 use crate::usage::Program;
@@ -306,6 +306,7 @@ impl<'c> StatementAnalyzer<'c> {
             split: parts(tree, text, &applied, &judgement, &self.profile),
             rolling: rolling(tree, text, &applied, &self.profile),
             preparation: preparation(tree, text, &applied, dialect),
+            alter_step: AlterStep::of(tree, text, &session, &applied, &self.profile),
             no_shadow: shadow.clone().and_then(Result::err),
             shadow_column: shadow.and_then(Result::ok),
             alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
@@ -329,6 +330,7 @@ impl<'c> StatementAnalyzer<'c> {
             job: Job::of(tree, &applied, &judgement),
             judgement,
             rehearsal: ScratchResult::default(),
+            before: applied.before.clone(),
             after: applied.after.clone(),
             rollback: rollback(tree, text, &applied, database),
             switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),

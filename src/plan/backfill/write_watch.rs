@@ -80,7 +80,7 @@ impl WantedWatch {
         }
         if let Some(why) = self.objection(within, situation) {
             // A table copy leaves clients as much time to write as a large backfill does.
-            let copies = within.iter().any(|one| one.method == Method::PtOsc);
+            let copies = within.iter().any(|one| matches!(one.method, Method::ShadowTable | Method::PtOsc));
             return self.without_triggers(long || copies, &why, situation);
         }
         // A replay would run the triggers of the table once more.
@@ -130,6 +130,7 @@ impl WantedWatch {
         let of_it = within.iter().filter(|one| one.rows.is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
             let what = match one.method {
+                Method::ShadowTable => "is copied to a shadow table",
                 Method::PtOsc => "is copied by pt-online-schema-change",
                 _ if one.effect.names.iter().any(|name| name.database != self.table.database) => {
                     "moves to another database"

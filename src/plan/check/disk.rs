@@ -18,6 +18,9 @@ const LITTLE: u64 = 100_000_000;
 pub(super) fn needed(plan: &Plan) -> u64 {
     // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.
+    let of_swap = |pass: usize| plan.statements_of(pass).iter().filter_map(|it| it.estimate.bytes).sum::<u64>();
+    // Tables that are swapped together are all there twice.
+    let swaps = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method.swaps()).map(|(pass, _)| of_swap(pass));
     let largest = plan
         .statements
         .iter()
@@ -26,6 +29,7 @@ pub(super) fn needed(plan: &Plan) -> u64 {
             rebuilds || statement.method.swaps()
         })
         .filter_map(|statement| statement.estimate.bytes)
+        .chain(swaps)
         .max()
         .unwrap_or(0);
     largest.saturating_mul(2)

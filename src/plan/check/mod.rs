@@ -21,7 +21,7 @@ mod pools;
 mod primary;
 mod privileges;
 pub(super) use privileges::lacks;
-pub(crate) use privileges::may_write;
+pub(crate) use privileges::{may, may_write};
 mod quorum;
 mod reachable;
 mod rejoin;

@@ -156,7 +156,7 @@ fn add<'a>(list: &mut Vec<&'a str>, item: &'a str) {
 }
 
 /// Whether the account has a privilege on a node of this version.
-pub(super) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
+pub(crate) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
     let was_super = match privilege {
         READ_ONLY_ADMIN => facts.version < ServerVersion::new(10, 11, 0),
         _ => facts.version < ServerVersion::new(11, 0, 0) && ONCE_SUPER.contains(&privilege),

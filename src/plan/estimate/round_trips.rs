@@ -29,7 +29,9 @@ pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
             Method::Toi => (TOI, 0.0),
             Method::Rsu => (turns, 0.0),
             Method::Rows if statement.rows.as_ref().is_none_or(is_whole) => (TRANSACTION, 0.0),
-            Method::Rows | Method::ShadowColumn | Method::PtOsc | Method::Refuse => (TRANSACTION, chunks),
+            Method::Rows | Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Refuse => {
+                (TRANSACTION, chunks)
+            }
         };
         // The backfill rate was measured with nearby nodes, so it already includes `LEAST` for each round trip of a chunk.
         let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()

@@ -1,4 +1,4 @@
-//! Chooses a schema change's method (TOI, RSU, shadow column or pt-osc) or refuses it, and keeps every reason.
+//! Chooses a schema change's method (TOI, RSU, shadow column, shadow table or pt-osc) or refuses it, and keeps every reason.
 
 use super::rejected_writes::{self, WRITES_REJECTED};
 use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
@@ -43,6 +43,8 @@ pub struct Question<'a> {
     pub misfits: Option<&'a Reason>,
     /// Shadow columns can make the change, and the table has no triggers.
     pub shadow_column: bool,
+    /// Whether a shadow table can make the change, or why not. `None` where the statement copies no table.
+    pub shadow_table: Option<&'a Result<(), String>>,
     /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
     pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
     /// Whether pt-online-schema-change is installed; `None` where the table rules it out (triggers, child tables, or unknown).
@@ -107,9 +109,14 @@ pub fn decide(question: &Question) -> Decision {
     match question.wanted {
         Override::Toi => overridden(question, Method::Toi, toi),
         Override::Rsu => overridden(question, Method::Rsu, rsu),
+        Override::ShadowTable => match question.shadow_table {
+            Some(Ok(())) => overridden(question, Method::ShadowTable, Suitability::yes(copied_beside())),
+            Some(Err(why)) => no_copy("shadow-table", &[no_shadow_table(why)]),
+            None => automatic(question, toi, rsu),
+        },
         Override::PtOsc => match question.copy {
             Some(Ok(copy)) => overridden(question, Method::PtOsc, copy_verdict(copy)),
-            Some(Err(objections)) => no_copy(objections),
+            Some(Err(objections)) => no_copy("pt-osc", objections),
             None => automatic(question, toi, rsu),
         },
         Override::Auto => automatic(question, toi, rsu),
@@ -278,10 +285,20 @@ fn filled_beside() -> Reason {
     Reason::new("filled-beside", text)
 }
 
-/// The refusal for `--method pt-osc` on a change that pt-online-schema-change cannot make.
-fn no_copy(objections: &[Reason]) -> Decision {
+pub(super) fn copied_beside() -> Reason {
+    let text = "A shadow table with the new definition is backfilled while triggers mirror each write into it. Then one RENAME swaps \
+                it in. Triggers and foreign keys stay in force. A write that the new definition cannot hold fails from the start.";
+    Reason::new("copied-beside", text)
+}
+
+fn no_shadow_table(why: &str) -> Reason {
+    Reason::new("no-shadow-table", format!("A shadow table will not do. {why}"))
+}
+
+/// The refusal for a `--method` that copies the table, on a change that it cannot make.
+fn no_copy(method: &str, objections: &[Reason]) -> Decision {
     let mut reasons = objections.to_vec();
-    reasons.push(Reason::new("method-override", "--method pt-osc was given."));
+    reasons.push(Reason::new("method-override", format!("--method {method} was given.")));
     Decision { alternatives: vec![leave_out_method()], ..Decision::new(Method::Refuse, reasons) }
 }
 
@@ -320,6 +337,9 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     if question.shadow_column && question.policy.allows(Strategy::ShadowColumn) {
         return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, filled_beside()]);
     }
+    if let Some(Ok(())) = question.shadow_table {
+        return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, copied_beside()]);
+    }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
     if let (Some(Ok(copy)), Some(installed), true) =
         (question.copy, question.copies, question.policy.allows(Strategy::PtOsc))
@@ -354,13 +374,17 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
             format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
         ));
     }
-    Decision { alternatives, open, ..Decision::new(Method::Refuse, vec![toi.reason, rsu.reason]) }
+    let mut reasons = vec![toi.reason, rsu.reason];
+    let unfit = question.shadow_table.filter(|_| question.policy.allows(Strategy::ShadowTable));
+    reasons.extend(unfit.and_then(|it| it.as_ref().err()).map(|why| no_shadow_table(why)));
+    Decision { alternatives, open, ..Decision::new(Method::Refuse, reasons) }
 }
 
 fn overridden(question: &Question, method: Method, answer: Suitability) -> Decision {
     let open: Vec<String> = open_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
     let wanted = match method {
         Method::Rsu => "rsu",
+        Method::ShadowTable => "shadow-table",
         Method::PtOsc => "pt-osc",
         _ => "toi",
     };
@@ -474,6 +498,7 @@ mod tests {
             unguardable: case.unguardable.as_ref(),
             misfits: case.misfits.as_ref(),
             shadow_column: false,
+            shadow_table: None,
             copy: None,
             copies: None,
             toi: Estimate { stall_seconds: case.stall, ..Estimate::default() },

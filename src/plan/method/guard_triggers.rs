@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
+use super::temporary_names::GUARD_PREFIX;
 use crate::ddl::{Guard, Reason, parse};
 use crate::plan::check::lacks;
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, needs};
 use crate::sql::{Dialect, quote_name as quote};
-
-/// The name prefix of the run's own triggers, which do not count as part of the user's schema.
-pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
 
 /// The message for a node on which replicated rows bypass triggers.
 pub(crate) const PASSED_BY: &str = "a node replicates from another server and runs no triggers for these rows. Stop that replication during the \

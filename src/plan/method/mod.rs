@@ -1,4 +1,4 @@
-//! The choice between TOI, RSU, a shadow column and pt-osc, what each of them needs, and the passes.
+//! The choice between TOI, RSU, a shadow column, a shadow table and pt-osc, what each of them needs, and the passes.
 
 pub(crate) mod alternatives;
 pub(crate) mod decide;
@@ -7,3 +7,6 @@ pub(crate) mod passes;
 pub(crate) mod pt_osc;
 pub(crate) mod rejected_writes;
 pub(crate) mod shadow_column;
+pub(crate) mod shadow_table;
+pub(crate) mod swaps;
+pub(crate) mod temporary_names;

@@ -23,7 +23,8 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
         // The statements of one transaction form one pass, because they commit or roll back together.
         let unit = statement.rows.as_ref().map(|rows| rows.unit);
         let same = |pass: &&mut Pass| pass.method == Method::Rows && pass.statements.first().copied() == unit;
-        if let Some(pass) = passes.last_mut().filter(same) {
+        let shares_swap = statement.method == Method::ShadowTable && statement.shadow_tables.is_empty();
+        if let Some(pass) = passes.last_mut().filter(|pass| shares_swap || same(pass)) {
             pass.statements.push(statement.index);
             continue;
         }

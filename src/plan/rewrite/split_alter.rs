@@ -8,7 +8,10 @@ use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 use crate::plan::analyze::analysis::Replacements;
 use crate::plan::method::rejected_writes::WRITES_REJECTED;
-use crate::plan::{Analyses, Analysis, Analyzer, Method, Override, PartOf, Situation, StatementRole, Strategy, build};
+use crate::plan::method::swaps::CHANGED_TOGETHER;
+use crate::plan::{
+    Analyses, Analysis, Analyzer, Method, Override, PartOf, PlannedStatement, Situation, StatementRole, Strategy, build,
+};
 
 impl Analyzer<'_> {
     /// Splits the statements of `whole` that exceed `max_stall`, where each part then has a method. Returns the new analyses and
@@ -43,7 +46,9 @@ impl Analyzer<'_> {
             // Go backwards, so that splicing in new parts does not shift the positions of earlier ones.
             for (analysis, planned) in parts.statements.iter().zip(&plan.statements).rev() {
                 let PartOf { written, number, .. } = analysis.part_of;
-                if planned.method != Method::Refuse
+                // The parts are worth it only if none needs a copy of the table: one copy can run the whole statement.
+                let is_copied = planned.method == Method::ShadowTable && !is_changed_together(planned);
+                if planned.method != Method::Refuse && !is_copied
                     || analysis.role != StatementRole::Change
                     || given_up.contains(&written)
                 {
@@ -76,16 +81,19 @@ impl Analyzer<'_> {
     }
 }
 
+fn is_changed_together(statement: &PlannedStatement) -> bool {
+    statement.decided_by.iter().any(|code| code == CHANGED_TOGETHER)
+}
+
 /// The most rounds of analysis. Splitting, preparing the parts and giving up each take their own.
 const ROUNDS: usize = 8;
 
 /// The split versions of the statements that cannot run in TOI as written, and are cheaper in parts.
 fn cheaper(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
     let plan = build(analyses.to_vec(), situation);
-    let expensive = analyses
-        .iter()
-        .zip(plan.statements)
-        .filter(|(analysis, planned)| planned.method != Method::Toi && analysis.part_of.of == 1);
+    let expensive = analyses.iter().zip(plan.statements).filter(|(analysis, planned)| {
+        planned.method != Method::Toi && analysis.part_of.of == 1 && !is_changed_together(planned)
+    });
     let parts = expensive.filter_map(|(analysis, planned)| Some((analysis.part_of.written, planned.split?)));
     parts.map(|(written, split)| (written, split.statements.into_iter().map(|part| part.sql).collect())).collect()
 }

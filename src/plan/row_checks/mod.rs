@@ -381,6 +381,17 @@ impl Questions<'_> {
         let has_parent = match parent.rows {
             // A parent that the plan makes is empty.
             Rows::Nowhere => Ok(String::new()),
+            // No index finds a converted value, so NOT EXISTS would read the whole parent for each row. NOT IN reads it once.
+            _ if theirs.iter().any(|name| matches!(there.value(name), Value::Converted(_))) => {
+                there.relation_as("p", &theirs).map(|relation| {
+                    let list = |alias: &str, names: &[&str], between: &str| {
+                        names.iter().map(|name| format!("{alias}.{}", quote(name))).collect::<Vec<_>>().join(between)
+                    };
+                    let (child, parent) = (list("c", own, ", "), list("p", &theirs, ", "));
+                    let has_values = list("p", &theirs, " IS NOT NULL AND ");
+                    format!(" AND ({child}) NOT IN (SELECT {parent} FROM {relation} WHERE {has_values} IS NOT NULL)")
+                })
+            }
             _ => there.relation_as("p", &theirs).map(|relation| {
                 let pairs: Vec<String> = own
                     .iter()

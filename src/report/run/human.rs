@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::event::{Event, Seconds, Stamped, UpgradeEvent};
+use crate::event::{CopyPace, Event, Seconds, Stamped, UpgradeEvent};
+use crate::plan::thousands;
 use crate::report::{Style, page};
 use crate::run::{Direction, Ending, Outcome, Standing};
 
@@ -92,6 +93,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::ToiProgress { node, state, queue, .. } => progress(format!("{node}  {state}, {queue} write sets wait")),
         Event::ToiFinished { seconds, .. } => log(format!("all   answered in {seconds:.3} s")),
         Event::RowsStarted { node, statement, sql } => log(format!("{node}  statement {statement}: {}", one_line(sql))),
+        Event::RowsProgress { rows, pace: Some(pace), .. } => progress(copied(*rows, pace)),
         Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s")),
         Event::RowsFinished { rows, seconds, .. } => log(format!("{rows} rows changed in {seconds:.2} s")),
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
@@ -226,4 +228,13 @@ pub fn answer(
         let _ = writeln!(page, "  Next: {command}   ({does})");
     }
     page
+}
+
+/// How far the backfill of a shadow table is.
+pub(crate) fn copied(rows: u64, pace: &CopyPace) -> String {
+    let (rows, all, rate) = (thousands(rows), thousands(pace.rows_expected), thousands(pace.rows_per_second));
+    format!(
+        "{rows} of about {all} rows copied, {rate} a second, about {} left",
+        crate::plan::seconds(pace.seconds_left.max(1) as f64)
+    )
 }

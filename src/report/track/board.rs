@@ -294,6 +294,7 @@ impl Board {
                 self.leg_begins(at);
                 self.doing = format!("statement {statement} changes rows through {node}");
             }
+            Event::RowsProgress { rows, pace: Some(pace), .. } => self.doing = crate::report::run::copied(*rows, pace),
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
             Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
                 self.leg_begins(at);

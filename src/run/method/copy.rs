@@ -10,10 +10,10 @@ use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
 impl Steps for Copying {
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
         let (due, whole) = (state.goal == Goal::Forward && self.swap.is_none(), self.copy == Extent::Whole);
-        // Keep a complete copy, even when a session blocks the swap. Also keep a shadow column whose backfill will continue.
+        // Keep a complete copy, even when a session blocks the swap. Also keep one whose backfill will continue, which pt-osc cannot.
         let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused);
         let waits = state.goal == Goal::Forward || state.goal == Goal::Stop && refused;
-        if self.copy.is_there() && !(whole && waits || due && pass.method == Method::ShadowColumn) {
+        if self.copy.is_there() && !(whole && waits || due && pass.method != Method::PtOsc) {
             return Some(Action::Tidy);
         }
         due.then(|| once_cleared(state, if whole { Action::Swap } else { Action::Copy }))
@@ -47,19 +47,21 @@ impl Steps for Copying {
     }
 
     /// Finds out whether the swap has happened. The old table or column shows that on every node, whatever the server replied.
-    fn read(&mut self, state: &mut State, _: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
+    fn read(&mut self, state: &mut State, pass: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
+        // One swap brings all statements of the pass.
+        let all = pass.statements.len();
         if seen.iter().all(|it| it.swapped) {
             if schemas.iter().any(|schema| *schema != schemas[0]) {
                 return Err(Problem::unknown("After the swap the nodes have different definitions of the table."));
             }
-            state.chain[1] = Some(schemas[0].clone());
-            state.nodes.iter_mut().for_each(|node| node.done = 1);
+            state.chain[all] = Some(schemas[0].clone());
+            state.nodes.iter_mut().for_each(|node| node.done = all);
             self.done(&Action::Swap);
         } else if seen.iter().any(|it| it.swapped) {
             let problem = Problem::unknown("Some nodes have swapped the tables or columns, and others have not.");
             return Err(Problem { passing: true, ..problem });
         }
-        if state.all_hold(1) {
+        if state.all_hold(all) {
             return Ok(());
         }
         if self.swap == Some(Reply::Done) {

@@ -64,6 +64,8 @@ struct Cluster {
     copying: bool,
     /// A partial copy can be continued without being removed first.
     goes_on: bool,
+    /// How many statements the swap of the present pass brings.
+    swapped_together: usize,
     /// The table that was swapped out is still there.
     old: bool,
     /// How often a stranger has changed the table everywhere.
@@ -178,6 +180,7 @@ impl Cluster {
             guards_needed: false,
             copying: false,
             goes_on: false,
+            swapped_together: 1,
             old: false,
             strange: 0,
             incompatible: Vec::new(),
@@ -491,7 +494,7 @@ impl Cluster {
             Action::Swap => {
                 assert!(self.copying, "only a copy is swapped in");
                 (self.copying, self.old) = (false, true);
-                self.nodes.iter_mut().for_each(|node| node.schema += 1);
+                self.nodes.iter_mut().for_each(|node| node.schema += self.swapped_together);
                 Answer::Done
             }
             Action::Tidy => {
@@ -587,7 +590,9 @@ fn process(
             cancelled = !asked.is_empty();
         }
         let stopping = machine.state().goal == Goal::Stop;
-        cluster.goes_on = plan.passes[machine.state().pass].method == Method::ShadowColumn;
+        cluster.goes_on =
+            matches!(plan.passes[machine.state().pass].method, Method::ShadowColumn | Method::ShadowTable);
+        cluster.swapped_together = plan.passes[machine.state().pass].statements.len();
         let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, stopping);
         cluster.strike(luck);
         cluster.tick();
@@ -650,6 +655,7 @@ fn shapes() -> impl Strategy<Value = Vec<(Method, usize, bool)>> {
     let pass = prop_oneof![
         Just((Method::Toi, 1, false)),
         Just((Method::ShadowColumn, 1, false)),
+        (1usize..4).prop_map(|statements| (Method::ShadowTable, statements, false)),
         Just((Method::PtOsc, 1, false)),
         (1usize..3).prop_map(|statements| (Method::Rows, statements, false)),
         (1usize..4, any::<bool>()).prop_map(|(statements, window)| (Method::Rsu, statements, window)),

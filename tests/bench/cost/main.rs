@@ -48,7 +48,7 @@ struct Args {
     /// Only these classes.
     #[arg(long, value_delimiter = ',')]
     classes: Vec<String>,
-    /// The ways: schema, toi, pt.
+    /// The ways: schema, shadow, toi, pt.
     #[arg(long, value_delimiter = ',', default_values = ["schema", "toi", "pt"])]
     ways: Vec<String>,
     /// Nodes of the sandbox.
@@ -186,7 +186,9 @@ async fn run(args: &Args) -> Vec<Measured> {
     };
     let mut all = Vec::new();
     for round in 1..=args.rounds {
-        for (word, way) in [("schema", Way::Schema), ("toi", Way::PlainToi), ("pt", Way::PtOsc)] {
+        for (word, way) in
+            [("schema", Way::Schema), ("shadow", Way::ShadowTable), ("toi", Way::PlainToi), ("pt", Way::PtOsc)]
+        {
             for class in &classes {
                 if !args.ways.iter().any(|wanted| wanted == word) || (way == Way::PtOsc && class.pt.is_none()) {
                     continue;

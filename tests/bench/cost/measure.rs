@@ -21,6 +21,8 @@ use crate::tool::{self, SCHEMA};
 pub enum Way {
     /// `schema apply`.
     Schema,
+    /// `schema apply --method shadow-table`.
+    ShadowTable,
     /// The statement sent to one node.
     PlainToi,
     /// pt-online-schema-change.
@@ -138,7 +140,8 @@ impl Bench<'_> {
         let from = self.workload.now();
         let began = Instant::now();
         let done = match way {
-            Way::Schema => self.by_schema(class),
+            Way::Schema => self.by_schema(class, "auto"),
+            Way::ShadowTable => self.by_schema(class, "shadow-table"),
             Way::PlainToi => self.by_toi(class).await,
             Way::PtOsc => self.by_pt(class),
         };
@@ -152,6 +155,10 @@ impl Bench<'_> {
         tokio::time::sleep(window.length()).await;
         let idle = self.workload.figures(Window { from: idle_from, to: self.workload.now() });
         let figures = self.workload.figures(window);
+        eprintln!(
+            "p99 of writes: {:.1?}, idle {:.1?}; writes: {}, idle {}",
+            figures.p99, idle.p99, figures.writes, idle.writes
+        );
         // What was set up is taken away as well where the statement itself was refused.
         if (done.changed || class.setup.is_some())
             && let Some(undo) = &class.undo
@@ -215,13 +222,13 @@ impl Bench<'_> {
         longest.as_secs_f64() * 1e3
     }
 
-    fn by_schema(&self, class: &Class) -> Done {
+    fn by_schema(&self, class: &Class, method: &str) -> Done {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), &class.sql).unwrap();
         let mut command = Command::new("chrt");
         command.args([if self.apart { "--idle" } else { "--other" }, "0", SCHEMA]);
         command.arg("--config").arg(self.sandbox.schema_toml()).args(["apply", "--yes", "--format", "ndjson"]);
-        command.args(["--database", "app"]).arg(file.path());
+        command.args(["--database", "app", "--method", method]).arg(file.path());
         let metrics = tempfile::Builder::new().suffix(".prom").tempfile().unwrap();
         command.arg("--metrics").arg(metrics.path());
         let (runtime, mut thread) = (tokio::runtime::Handle::current(), None);
@@ -231,6 +238,7 @@ impl Bench<'_> {
             }
         };
         let (ran, pages) = forecast::beside(metrics.path(), || tool::follow(&mut command, follow));
+        eprintln!("the program took {:.0} MB of memory", ran.peak_mb);
         let events: Vec<Value> = ran.stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let of = |kind: &'static str| events.iter().filter(move |event| event["kind"] == kind);
         let seconds =
@@ -239,6 +247,7 @@ impl Bench<'_> {
         let last = of("run_finished").next();
         let part = |name: &str| last.map_or(0.0, |event| event["seconds"][name].as_f64().unwrap_or(0.0));
         let method = match (ran.code, rolled, isolated) {
+            (0, ..) if ran.stdout.contains("galera_schema_shadow_") => "SHADOW-TABLE",
             (0, true, true) => "TOI+RSU",
             (0, true, false) => "RSU",
             (0, ..) => "TOI",

@@ -24,7 +24,7 @@ use libtest_mimic::Trial;
 
 use self::case::Case;
 use self::judge::{Judge, Outcome};
-use self::recipe::Recipe;
+use self::recipe::{Method, Recipe};
 use crate::support::{trial, trial_within};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows");
@@ -81,12 +81,13 @@ fn generated(first: u64, count: u64) -> trial::Trial {
         shrinking: 20,
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("referee"),
         shapes: shapes::read(&Path::new(FIXTURES).join("shapes")),
+        forced: None,
     }
 }
 
 async fn quick_trial() -> Result<(), String> {
     let totals = trial::Trial { clusters: 2, shrinking: 6, ..generated(1, QUICK) }.run().await;
-    for method in ["toi", "rsu", "guards", "new-column", "pt-osc", "rows", "parts"] {
+    for method in ["toi", "rsu", "guards", "new-column", "shadow-table", "rows", "parts"] {
         assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
     }
     conclude(&totals)
@@ -99,10 +100,11 @@ async fn long_trial(count: u64) -> Result<(), String> {
         limit: number("SECONDS").map_or(usual.limit, Duration::from_secs),
         shrinking: number("SHRINK").unwrap_or(usual.shrinking),
         folder: std::env::var_os("SCHEMA_REFEREE_OUT").map_or(usual.folder.clone(), Into::into),
+        forced: std::env::var("SCHEMA_REFEREE_METHOD").ok().map(|name| Method::forced(&name)),
         ..usual
     };
     if number("SHOW").is_some() {
-        trial.seeds.for_each(|seed| eprintln!("{}", Recipe::draw(seed, &trial.shapes).case()));
+        trial.seeds.for_each(|seed| eprintln!("{}", Recipe::draw(seed, &trial.shapes, trial.forced).case()));
         return Ok(());
     }
     conclude(&trial.run().await)

@@ -17,14 +17,23 @@ const TINY: &str = "max_stall = \"1ms\"";
 const TOI: Method = Method { name: "toi", policy: &["max_stall = \"1h\""], rows: &[20, 60, 200] };
 const RSU: Method = Method { name: "rsu", policy: &[TINY], rows: &[60, 200] };
 const NEW_COLUMN: Method = Method { name: "new-column", policy: &[TINY, "forbid = [\"rsu\"]"], rows: &[60, 200, 600] };
-/// The tool's first chunk has 1,000 rows.
-const PT_OSC: Method =
-    Method { name: "pt-osc", policy: &[TINY, "forbid = [\"rsu\", \"new-column\"]"], rows: &[100, 200, 1300] };
+const COPY: &[&str] = &[TINY, "forbid = [\"rsu\", \"new-column\"]"];
+/// The first chunk of either copy has 1,000 rows.
+const SHADOW_TABLE: Method = Method { name: "shadow-table", policy: COPY, rows: &[100, 200, 1300] };
+const PT_OSC: Method = Method { name: "pt-osc", ..SHADOW_TABLE };
 /// Under this policy more than 1,000 rows are divided. The largest size is for builds that divide from 5,000.
 const PARTS: Method = Method { name: "parts", policy: &[TINY], rows: &[1200, 1200, 1200, 1600, 5600] };
 
 /// Seeds take these in turn. The cheap ones come more often.
-const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &NEW_COLUMN, &TOI, &PT_OSC, &RSU, &TOI, &PARTS];
+const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &NEW_COLUMN, &TOI, &SHADOW_TABLE, &RSU, &TOI, &PARTS];
+
+impl Method {
+    /// The method that `--method` forces under this name.
+    pub fn forced(name: &str) -> &'static Self {
+        let found = [&SHADOW_TABLE, &PT_OSC].into_iter().find(|method| method.name == name);
+        found.unwrap_or_else(|| panic!("the referee forces shadow-table or pt-osc, not `{name}`"))
+    }
+}
 
 /// Of a hundred migrations, so many draw shapes without regard to the method.
 const UNSUITED: usize = 6;
@@ -35,6 +44,8 @@ const CLIENT_STEPS: usize = 200;
 pub struct Recipe {
     pub seed: u64,
     pub method: &'static Method,
+    /// `--method` names the method, and the policy is not left to choose.
+    is_forced: bool,
     pub rows: usize,
     pub clients: bool,
     pub migrate: bool,
@@ -47,14 +58,16 @@ pub struct Recipe {
 }
 
 impl Recipe {
-    pub fn draw(seed: u64, all: &[Shape]) -> Self {
+    /// With a `forced` method, every migration has clients.
+    pub fn draw(seed: u64, all: &[Shape], forced: Option<&'static Method>) -> Self {
         let dice = &mut Dice(seed);
-        let method = TURNS[usize::try_from(seed % 10).unwrap()];
+        let method = forced.unwrap_or(TURNS[usize::try_from(seed % 10).unwrap()]);
         let mut recipe = Self {
             seed,
             method,
+            is_forced: forced.is_some(),
             rows: dice.one_of(method.rows),
-            clients: (seed / 10) % 2 == 1,
+            clients: forced.is_some() || (seed / 10) % 2 == 1,
             migrate: dice.percent(8),
             merged: dice.percent(25),
             shapes: Vec::new(),
@@ -89,6 +102,7 @@ impl Recipe {
             self.shapes.iter().any(|other| other.name == *name) || self.takes(named(all, name), all, false)
         };
         (!suited || methods.is_empty() || methods.contains(&self.method.name))
+            && (!self.is_forced || shape.role != "change" || shape.alters_a_table())
             && !(self.clients && shape.shuns("clients"))
             && (self.clients || !shape.words("has").contains(&"needs-clients"))
             && !(self.migrate && shape.shuns("migrate"))
@@ -129,6 +143,9 @@ impl Recipe {
             if !settings.contains(setting) {
                 settings.push(setting.clone());
             }
+        }
+        if self.is_forced {
+            settings.push(("args".into(), format!("--method {}", self.method.name)));
         }
         if self.migrate {
             settings.push(("through".into(), "migrate".into()));

@@ -154,6 +154,7 @@ impl Run {
             ("rsu", "\"rsu_proven\""),
             ("guards", "\"kind\":\"guarded\""),
             ("new-column", "galera_schema_new_"),
+            ("shadow-table", "galera_schema_shadow_"),
             ("pt-osc", "\"copy\":true"),
             ("rows", "\"rows_started\""),
         ];

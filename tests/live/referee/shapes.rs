@@ -92,6 +92,10 @@ impl Shape {
         self.words("shuns").contains(&property)
     }
 
+    pub fn alters_a_table(&self) -> bool {
+        self.all("alter").next().is_some() || self.all("sql").any(|sql| sql.contains("ALTER TABLE"))
+    }
+
     pub fn stands_beside(&self, other: &Self) -> bool {
         let objects = |one: &Self, other: &Self| {
             one.shuns(&other.name)

@@ -51,7 +51,7 @@ impl Snapshot {
             objects.insert(name, object);
         }
         let programs = "SELECT CONCAT('trigger ', trigger_name), CONCAT_WS(' ', action_timing, event_manipulation, \
-                        event_object_table, action_order, action_statement, sql_mode) \
+                        event_object_table, action_order, action_statement, sql_mode, definer) \
                         FROM information_schema.triggers WHERE event_object_schema = DATABASE() UNION ALL \
                         SELECT CONCAT('routine ', name), CONCAT_WS(' ', type, param_list, body_utf8, sql_mode) \
                         FROM mysql.proc WHERE db = DATABASE()";

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::judge::{Judge, Outcome, Verdict};
-use super::recipe::Recipe;
+use super::recipe::{Method, Recipe};
 use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::lock;
@@ -37,6 +37,7 @@ pub struct Trial {
     /// Where each difference is written, as a case.
     pub folder: PathBuf,
     pub shapes: Vec<Shape>,
+    pub forced: Option<&'static Method>,
 }
 
 /// How many migrations have ended how, by a heading such as `kind parts`.
@@ -69,7 +70,7 @@ impl Trial {
     }
 
     async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
-        let (mut recipe, begun) = (Recipe::draw(seed, &self.shapes), Instant::now());
+        let (mut recipe, begun) = (Recipe::draw(seed, &self.shapes, self.forced), Instant::now());
         let mut verdict = judge.judge(&recipe.case()).await;
         let (outcome, seconds) = (verdict.outcome, begun.elapsed().as_secs_f64());
         let mut headings = vec!["all".to_owned(), format!("asked {}", recipe.method.name)];

@@ -1,21 +1,24 @@
-//! The methods that fill a copy while clients work, and swap it in: shadow column and pt-osc. `run/method/copy.rs` orders the
+//! The methods that fill a copy while clients work, and swap it in: shadow column, shadow table and pt-osc. `run/method/copy.rs` orders the
 //! steps.
 
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
+use super::shadow_table::ShadowTableDriver;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::run::Answer;
 
-/// The driver for the pass's copy: a shadow column or pt-osc. There is none if the journal does not hold the statement.
+/// The driver for the pass's copy. There is none if the journal does not hold the statement.
 enum Driver<'a> {
     Column(ShadowColumnDriver<'a>),
-    Table(PtOsc<'a>),
+    Table(ShadowTableDriver<'a>),
+    Tool(PtOsc<'a>),
 }
 
 fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
-    ShadowColumnDriver::of(cx).map(Driver::Column).or_else(|| PtOsc::of(cx).map(Driver::Table))
+    let own = ShadowColumnDriver::of(cx).map(Driver::Column).or_else(|| ShadowTableDriver::of(cx).map(Driver::Table));
+    own.or_else(|| PtOsc::of(cx).map(Driver::Tool))
 }
 
 /// Fills the shadow column or table copy, and verifies that it is complete.
@@ -23,6 +26,7 @@ pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.fill(cx).await,
         Some(Driver::Table(table)) => table.fill(cx).await,
+        Some(Driver::Tool(tool)) => tool.fill(cx).await,
         None => Answer::Failed(failed(NOT_KEPT)),
     }
 }
@@ -32,6 +36,7 @@ pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.swap(cx).await,
         Some(Driver::Table(table)) => table.swap(cx).await,
+        Some(Driver::Tool(tool)) => tool.swap(cx).await,
         None => Answer::Failed(failed(NOT_KEPT)),
     }
 }
@@ -41,6 +46,7 @@ pub(crate) async fn tidy(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.tidy(cx).await,
         Some(Driver::Table(table)) => table.tidy(cx).await,
+        Some(Driver::Tool(tool)) => tool.tidy(cx).await,
         None => Answer::Failed(failed(NOT_KEPT)),
     }
 }
@@ -50,6 +56,7 @@ pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool
     match driver(cx) {
         Some(Driver::Column(column)) => column.is_swapped(cx, node).await,
         Some(Driver::Table(table)) => table.is_swapped(cx, node).await,
+        Some(Driver::Tool(tool)) => tool.is_swapped(cx, node).await,
         None => Ok(false),
     }
 }
@@ -59,6 +66,7 @@ pub(crate) async fn left(cx: &mut Context<'_>) -> Result<Option<String>, Cluster
     match driver(cx) {
         Some(Driver::Column(column)) => column.left(cx).await,
         Some(Driver::Table(table)) => table.left(cx).await,
+        Some(Driver::Tool(tool)) => tool.left(cx).await,
         None => Ok(None),
     }
 }

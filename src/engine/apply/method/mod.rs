@@ -5,6 +5,7 @@ pub(super) mod copy;
 pub(super) mod pt_osc;
 pub(super) mod rsu;
 mod shadow_column;
+pub(in crate::engine) mod shadow_table;
 pub(super) mod toi;
 pub(super) mod value_proof;
 pub(super) mod without_default;

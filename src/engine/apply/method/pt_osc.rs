@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::toi;
-use super::value_proof::{ask_all_rows, not_begun, rows_in_the_way};
+use super::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::{Settings, Table};
 use crate::engine::apply::context::{Context, failed, failed_by};
@@ -327,28 +327,7 @@ async fn whole(
         return Err(failed(text));
     }
     let (checksums, columns) = source.values().checksums(&names.full(&names.table), &names.full(&names.new));
-    let sums = ask_all_rows(cx, &session, &checksums).await?;
-    let pair = |at: usize| sums.iter().map(|row| row.get::<Option<String>>(at)).collect::<Result<Vec<_>, _>>();
-    let (Some(Some(table)), Some(Some(made))) = (pair(1)?.first().cloned(), pair(1)?.get(1).cloned()) else {
-        return Err(failed("The rows of the copy could not be counted."));
-    };
-    if table != made {
-        return Err(failed(format!("The copy has {made} rows and the table {table}: some would be lost.")));
-    }
-    let mut differing = Vec::new();
-    for (at, column) in columns.into_iter().enumerate() {
-        let sums = pair(at + 2)?;
-        if sums.first() != sums.last() {
-            differing.push(format!("`{column}`"));
-        }
-    }
-    if differing.is_empty() {
-        return Ok(());
-    }
-    Err(failed(format!(
-        "The copy holds other values of {} than ALTER TABLE would store. The table was not swapped.",
-        differing.join(", ")
-    )))
+    compare_copy(cx, &session, &checksums, &columns).await?.map_or(Ok(()), |mismatch| Err(mismatch.fault()))
 }
 
 async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {

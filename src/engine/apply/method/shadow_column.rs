@@ -156,7 +156,7 @@ impl<'a> ShadowColumnDriver<'a> {
         let &Self { statement, change, ref before } = self;
         for _ in 0..ROUNDS {
             // An abandoned statement of this or an earlier run may still add the column or a trigger.
-            outlive_statements(&mut cx.nodes, change).await?;
+            outlive_statements(&mut cx.nodes, &change.hidden).await?;
             let stages = stages(&mut cx.nodes, change).await?;
             let is_there = |stage: Stage| stages.contains(&stage);
             if is_there(Stage::Swapped) && (is_there(Stage::Beside) || is_there(Stage::Alone)) {
@@ -223,12 +223,12 @@ async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usi
     Ok(counts)
 }
 
-/// Waits until no statement about the hidden column runs on any node.
-async fn outlive_statements(nodes: &mut Nodes, change: &ShadowColumn) -> Result<(), ClusterError> {
+/// Waits until no statement with this name of a temporary object runs on any node.
+pub(super) async fn outlive_statements(nodes: &mut Nodes, name: &str) -> Result<(), ClusterError> {
     const RUNNING: &str =
         "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
     for node in 0..nodes.len() {
-        while !nodes.observer(node).await?.query_with(RUNNING, (&change.hidden,)).await?.is_empty() {
+        while !nodes.observer(node).await?.query_with(RUNNING, (name,)).await?.is_empty() {
             sleep(LOOK).await;
         }
     }

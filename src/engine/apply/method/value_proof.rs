@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::{ClusterError, Rows};
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::{Context, failed};
 use crate::engine::planner::samples;
 use crate::plan::LateCheck;
 use crate::run::{Fault, FaultKind};
@@ -39,6 +39,53 @@ pub(super) async fn rows_in_the_way(
         }
     }
     Ok(None)
+}
+
+/// How a copy differs from what ALTER TABLE would make of its table.
+pub(super) enum Mismatch {
+    Count {
+        table: u64,
+        copy: u64,
+    },
+    /// The quoted names of the columns whose values differ.
+    Values(Vec<String>),
+}
+
+impl Mismatch {
+    pub(super) fn fault(&self) -> Fault {
+        failed(match self {
+            Self::Count { table, copy } => {
+                format!("The copy has {copy} rows and the table {table}: some would be lost.")
+            }
+            Self::Values(columns) => format!(
+                "The copy holds other values of {} than ALTER TABLE would store. The table was not swapped.",
+                columns.join(", ")
+            ),
+        })
+    }
+}
+
+/// Compares a table with its copy by the query of `Values::checksums`, whose columns are `columns`.
+pub(super) async fn compare_copy(
+    cx: &Context<'_>,
+    before: &str,
+    checksums: &str,
+    columns: &[impl AsRef<str>],
+) -> Result<Option<Mismatch>, ClusterError> {
+    let sums = ask_all_rows(cx, before, checksums).await?;
+    let [table, copy] = sums.iter().collect::<Vec<_>>()[..] else {
+        return Err(ClusterError::Unsupported("The rows of the copy could not be counted.".to_owned()));
+    };
+    if table.get::<u64>(1)? != copy.get::<u64>(1)? {
+        return Ok(Some(Mismatch::Count { table: table.get(1)?, copy: copy.get(1)? }));
+    }
+    let mut differing = Vec::new();
+    for (at, column) in columns.iter().enumerate() {
+        if table.get::<Option<String>>(at + 2)? != copy.get::<Option<String>>(at + 2)? {
+            differing.push(format!("`{}`", column.as_ref()));
+        }
+    }
+    Ok((!differing.is_empty()).then_some(Mismatch::Values(differing)))
 }
 
 /// Runs a query on the writer, in one snapshot that includes all that the cluster has committed.

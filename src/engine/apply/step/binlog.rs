@@ -18,6 +18,11 @@ pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direct
     Ok(())
 }
 
+/// A GTID for one statement that is about to run on each node. `None` where no node has a binary log.
+pub(crate) async fn next_free(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
+    Ok(last_used(cx).await?.map(|last| last.plus(1)))
+}
+
 /// The highest GTID that is used or reserved. `None` where no node has a binary log.
 async fn last_used(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
     let reserved = cx.gtids.as_ref().map(Reserved::last);
@@ -149,7 +154,7 @@ pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     if numbers.len() > 1 { log_everywhere(cx, &[NOTHING.to_owned()]).await } else { Ok(()) }
 }
 
-/// The triggers of guards, shadow columns and watches, by database and name.
+/// The triggers of guards, shadow columns, shadow tables and watches, by database and name.
 fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
     let mut all = Vec::new();
     for statement in &plan.statements {
@@ -158,6 +163,9 @@ fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
         all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
     }
     let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();
+    for table in plan.statements.iter().flat_map(|statement| &statement.shadow_tables) {
+        names.extend(table.rows.mirrors.iter().map(|mirror| (table.table.database.as_str(), mirror.trigger.as_str())));
+    }
     names.sort_unstable();
     names.dedup();
     names

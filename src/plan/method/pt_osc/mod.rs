@@ -13,7 +13,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use session::against_mode;
-pub(crate) use session::time_zone;
+pub(crate) use session::{objections as session_objections, time_zone};
 pub(crate) use values::Values;
 pub(crate) use values::irregular_values;
 
@@ -261,7 +261,7 @@ const MAX_FLOW_CONTROL: &str = "10";
 const CHUNK_SECONDS: &str = "0.02";
 
 /// A table's columns and keys as comparable lines: only what matters to rows, and nothing that depends on how it was written.
-fn shape(table: &Table) -> Vec<String> {
+pub(crate) fn shape(table: &Table) -> Vec<String> {
     // SHOW CREATE TABLE prints a member's characters of four bytes as `?`.
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
         format!("column {} `{}` {}", at + 1, column.name.to_lowercase(), column.data_type)

@@ -75,7 +75,7 @@ pub(crate) fn time_zone(statement: &Statement, text: &str, session: &[String], d
 
 /// Why the tool's session would do something else than the migration's. `session` holds the SET statements in force, and
 /// `zoned` says whether the time zone decides on a value.
-pub(super) fn objections(
+pub(crate) fn objections(
     statement: &Statement,
     text: &str,
     session: &[String],
@@ -99,7 +99,7 @@ pub(super) fn objections(
     });
     let mut found: Vec<String> = named.collect();
     if tokens(text, dialect).iter().any(|token| token.kind == TokenKind::Variable) {
-        found.push("The statement reads a variable, which the tool's session does not have.".to_owned());
+        found.push("The statement reads a variable, which the copy's session does not have.".to_owned());
     }
     found.extend(against_mode(&profile.sql_mode));
     found

@@ -1,7 +1,7 @@
 //! The values of a table copy: which columns are copied, in which chunks, and the proof that they are what ALTER TABLE stores.
 
 use crate::ddl::is_computed_in_zone;
-use crate::ddl::model::{BaseType, Column, ColumnDefault, KeyPart, Table};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, KeyPart, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, is_text, may_be_misprinted, stored};
 use crate::plan::LateCheck;
 use crate::plan::row_checks::rows_with;
@@ -21,7 +21,7 @@ pub(crate) fn irregular_values(column: &str) -> String {
 
 impl<'t> Values<'t> {
     /// The columns that stay, as they are before and after.
-    fn pairs(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+    pub(crate) fn pairs(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
         self.before.columns.iter().filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
     }
 
@@ -31,6 +31,18 @@ impl<'t> Values<'t> {
             .columns
             .apart_from(&self.after.columns)
             .filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
+    }
+
+    /// The columns that get their values from the statement: new ones, and those whose type or expression changes. A new default
+    /// counts too, because existing rows have the old one.
+    pub(crate) fn changed_values(self) -> impl Iterator<Item = ColumnId> {
+        let is_changed = move |new: &&Column| {
+            self.before.column_by_id(new.id).is_none_or(|old| {
+                (&old.data_type, &old.generated, &old.default, old.nullable)
+                    != (&new.data_type, &new.generated, &new.default, new.nullable)
+            })
+        };
+        self.after.columns.iter().filter(is_changed).map(|column| column.id)
     }
 
     /// The column pairs whose values are copied. The server computes the generated ones.
@@ -70,7 +82,7 @@ impl<'t> Values<'t> {
     }
 
     /// Whether the time zone of the tool's session decides on a value of the copy, or on its definition.
-    pub(super) fn depend_on_zone(self) -> bool {
+    pub(crate) fn depend_on_zone(self) -> bool {
         let is_timestamp = |column: &Column| column.data_type.base == BaseType::Timestamp;
         let computed = |new: &Column| {
             let old = || self.before.column_by_id(new.id);
@@ -204,7 +216,7 @@ impl<'t> Values<'t> {
         for (old, new) in compared {
             let quoted = quote(&old.name);
             let expected = conversion(&old.data_type, &new.data_type, &quoted).map_or(quoted.clone(), |it| it.value);
-            for (side, value) in [expected, stored(&new.data_type, &quoted)].into_iter().enumerate() {
+            for (side, value) in [expected, stored(&new.data_type, &quote(&new.name))].into_iter().enumerate() {
                 let sum = format!("CRC32({value})");
                 if self.key().any(|(part, _)| part.column == old.id) {
                     key[side].push(sum.clone());

@@ -9,6 +9,11 @@ const PART: Duration = Duration::from_millis(5);
 /// The upper limit of a chunk's target time on a distant node. There a chunk's eight round trips would take a hundred times as
 /// long as its work, so the target grows to a third of a round trip.
 const FAR_PART: Duration = Duration::from_millis(20);
+/// The target time for a chunk of a table copy. Every row of the table passes through it, and the mirror costs the clients
+/// something until it ends, so it trades some latency for a shorter run.
+const COPY_PART: Duration = Duration::from_millis(25);
+/// The longest pause after a chunk of a table copy.
+const COPY_REST: Duration = Duration::from_millis(5);
 /// The longest pause after a chunk. Below this limit, the pause is twice the chunk's duration.
 const REST: Duration = Duration::from_millis(60);
 /// The chunk size is adjusted by the median time of this many chunks, because a single one may be slow by chance.
@@ -35,6 +40,7 @@ pub(crate) struct ChunkSize {
     size: u64,
     /// The target time for the row work of one chunk.
     part: Duration,
+    longest_rest: Duration,
     least: u64,
     /// The most rows that the server takes in one write set, as far as that is known.
     most: u64,
@@ -47,7 +53,16 @@ pub(crate) struct ChunkSize {
 
 impl ChunkSize {
     pub(crate) const fn new() -> Self {
-        Self { size: FIRST, part: PART, least: LEAST, most: MOST, since: 0, times: Vec::new(), larger: None }
+        Self {
+            size: FIRST,
+            part: PART,
+            longest_rest: REST,
+            least: LEAST,
+            most: MOST,
+            since: 0,
+            times: Vec::new(),
+            larger: None,
+        }
     }
 
     /// Starts with a chunk size and a target time that suit this network round trip.
@@ -56,17 +71,21 @@ impl ChunkSize {
         Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
+    pub(crate) fn for_copy(round_trip: Duration) -> Self {
+        Self { part: COPY_PART, longest_rest: COPY_REST, ..Self::at_distance(round_trip) }
+    }
+
     pub(crate) fn size(&self) -> u64 {
         self.size.min(self.most)
     }
 
     /// Records the duration of a chunk and adapts the size. Returns how long to pause before the next chunk.
     pub(crate) fn took(&mut self, time: Duration) -> Duration {
-        // On a distant node five chunks take seconds, so one very fast chunk is enough to double the size.
+        // Five long chunks take their time, so one very fast chunk is enough to double the size.
         if self.part > PART && time * 2 < self.part {
             self.size = (self.size * 2).min(MOST);
             self.times.clear();
-            return rest(time);
+            return rest(time).min(self.longest_rest);
         }
         self.times.push(time);
         if self.times.len() == SAMPLE {
@@ -75,7 +94,7 @@ impl ChunkSize {
             self.times.clear();
             self.change_size(fastest, median);
         }
-        rest(time)
+        rest(time).min(self.longest_rest)
     }
 
     fn change_size(&mut self, fastest: Duration, median: Duration) {
@@ -104,7 +123,13 @@ impl ChunkSize {
 
     /// Halves the size after a lock conflict with clients: fewer rows conflict less. For a while a chunk may be a single row.
     pub(crate) fn lost(&mut self) {
-        *self = Self { size: (self.size / 2).max(1), part: self.part, most: self.most, ..Self::new() };
+        *self = Self {
+            size: (self.size / 2).max(1),
+            part: self.part,
+            longest_rest: self.longest_rest,
+            most: self.most,
+            ..Self::new()
+        };
     }
 
     /// Caps later chunks at half the current size, after the server refused a write set as too large.

@@ -8,14 +8,14 @@ use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
 use super::throttle::wait_for_room;
-use super::{Count, TRIES, begin, commit, is_too_large, lock, locking, looks_back, lost, report_started};
+use super::{Count, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Chunks, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
 use crate::engine::apply::step::checkpoint::between_chunks;
-use crate::event::Event;
+use crate::event::{CopyPace, Event};
 use crate::plan::PlannedStatement;
 
 const PROGRESS: Duration = Duration::from_secs(1);
@@ -49,24 +49,31 @@ pub(super) async fn run(
     if !parts.stamps && triggers(cx, parts).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let divided = Divided { statement, parts, marks, locking: locking(cx, statement), row_count: open.row_count };
+    let of_update = || locking(cx, statement).map(|rows| (format!("{rows} AND"), "FOR UPDATE".to_owned()));
+    let of_copy = statement.rows.as_ref().and_then(|rows| rows.lock.clone());
+    let round_trip = open.session.round_trip();
+    let (mut pace, expected) = match of_copy {
+        Some(_) => (ChunkSize::for_copy(round_trip), Some(estimated_rows(&mut open.session, parts).await?)),
+        None => (ChunkSize::at_distance(round_trip), None),
+    };
+    let locking = of_copy.or_else(of_update);
+    let divided = Divided { statement, parts, marks, locking, row_count: open.row_count };
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
-    let (mut pace, mut attempt) = (ChunkSize::at_distance(open.session.round_trip()), 0);
+    let mut retries = Retries::default();
     while !done {
         let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
             Ok((now, work)) => {
-                (count, done, attempt) = (now, end == mark.last, 0);
+                (count, done, retries) = (now, end == mark.last, Retries::default());
                 upto = Some(end);
                 work
             }
-            Err(error) if lost(&error) && attempt < TRIES => {
-                attempt += 1;
+            Err(error) if retries.allow(&error) => {
                 open.session.query("ROLLBACK").await?;
                 pace.lost();
-                sleep(Duration::from_millis(10) * attempt).await;
+                retries.back_off().await;
                 continue;
             }
             Err(error) if is_too_large(&error) && pace.size() > 1 => {
@@ -84,7 +91,8 @@ pub(super) async fn run(
         if reported.elapsed() > PROGRESS {
             reported = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
-            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds });
+            let pace = expected.map(|expected| CopyPace::of(expected, mark.changed, count.changed, seconds));
+            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace });
         }
         // Two round trips pass before the next chunk starts its work, and they count towards the pause.
         sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
@@ -95,6 +103,13 @@ pub(super) async fn run(
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;
     Ok(count)
+}
+
+/// The table's rows by the server's statistics.
+async fn estimated_rows(session: &mut Session, parts: &Chunks) -> Result<u64, ClusterError> {
+    const ROWS: &str =
+        "SELECT IFNULL(table_rows, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    Ok(session.query_with(ROWS, (&parts.table.database, &parts.table.table)).await?.scalar()?.unwrap_or(0))
 }
 
 /// Writes the first progress mark with the table's current last key; later rows are not backfilled. `None` if the table is empty.
@@ -115,7 +130,8 @@ struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
     marks: &'a Marks,
-    locking: Option<String>,
+    /// The query that locks a chunk's rows first, in two halves around the chunk's range.
+    locking: Option<(String, String)>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
 }
@@ -137,12 +153,9 @@ impl Divided<'_> {
             if keeps_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
         begin(&mut open.session, statement, true, start).await?;
         let began = Instant::now();
-        if let Some(rows) = &self.locking {
-            lock(
-                &mut open.session,
-                &format!("{rows} AND {} FOR UPDATE", parts.range(parts.shown.as_deref(), from, end)),
-            )
-            .await?;
+        if let Some((query, mode)) = &self.locking {
+            lock(&mut open.session, &format!("{query} {} {mode}", parts.range(parts.shown.as_deref(), from, end)))
+                .await?;
         }
         open.row_count = self.row_count;
         let outcome = open.execute(&parts.statement(&statement.execute, from, end), looks_back(statement)).await?;

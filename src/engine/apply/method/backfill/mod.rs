@@ -9,17 +9,18 @@ mod chunks;
 mod marks;
 mod objections;
 pub(in crate::engine) mod replay;
+mod retries;
 mod sweep;
 mod throttle;
 mod trial_run;
 
-use std::time::Duration;
-
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub(crate) use marks::forget_mark;
 use marks::{Mark, Marks};
-pub(crate) use sweep::until_few;
+use retries::Retries;
+pub(super) use retries::lost;
+pub(crate) use sweep::{tried, until_few};
 
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{UpdateShape, change};
@@ -31,23 +32,12 @@ use crate::engine::planner::looks_at_few;
 use crate::event::Event;
 use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::{Answer, Fault};
-use crate::server_error;
 use crate::sql::without_secrets;
 
-/// How often a transaction is retried after lock conflicts with clients.
-const TRIES: u32 = 20;
 /// How often a statement is tried as one transaction before it falls back to chunks.
 const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
-
-/// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.
-fn lost(error: &ClusterError) -> bool {
-    matches!(
-        error.code(),
-        Some(server_error::CHECKREAD | server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK)
-    )
-}
 
 /// Whether the transaction exceeded `wsrep_max_ws_rows`. Rows written by triggers count, so only the server knows what fits.
 fn is_too_large(error: &ClusterError) -> bool {
@@ -116,10 +106,11 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
     }
     let marks = Marks::of(cx, first.index).await?;
     let divisible = first.rows.as_ref().filter(|rows| statements.len() == 1 && rows.parts.is_some());
-    let mut attempt = 0;
+    let (mut retries, mut is_over_limit) = (Retries::default(), false);
     let (mut open, count) = loop {
         let mut open = MigrationSession::take(cx).await?;
         let mark = marks.read(&mut open.session).await?;
+        let attempt = if is_over_limit { TRIES_WHOLE } else { retries.count() };
         let done = match (&mark, divisible) {
             (Some(mark), _) if mark.done => Ok(Count { changed: mark.changed, matched: mark.changed }),
             (Some(_), Some(_)) => chunks::run(cx, &mut open, &marks, first, mark).await,
@@ -133,16 +124,15 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
                 }
             }
             _ => match transaction(cx, &mut open, &marks, statements, mark, attempt == 0).await {
-                Err(error) if lost(&error) && attempt < TRIES => {
+                Err(error) if retries.allow(&error) => {
                     // Use a new session: this one's variables may hold values from the rolled-back transaction.
                     open.session.close().await;
-                    attempt += 1;
-                    sleep(Duration::from_millis(20) * attempt).await;
+                    retries.back_off().await;
                     continue;
                 }
                 Err(error) if is_too_large(&error) && divisible.is_some() && attempt < TRIES_WHOLE => {
                     open.session.close().await;
-                    attempt = TRIES_WHOLE;
+                    is_over_limit = true;
                     continue;
                 }
                 done => done,
@@ -292,7 +282,7 @@ async fn as_written(
     Ok(count)
 }
 
-/// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
+/// Backfills a shadow column or table in chunks, in a separate session. Returns the changed rows, including earlier attempts.
 pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     let mut open = MigrationSession::beside(cx, statement).await?;

@@ -1,13 +1,11 @@
 //! Replays a backfill on the rows that clients wrote meanwhile, whose keys the triggers of a watch recorded. No other row
 //! changes.
 
-use std::time::Duration;
-
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::chunks::keys;
 use super::throttle::wait_for_room;
-use super::{TRIES, begin, commit, is_too_large, lost};
+use super::{Retries, begin, commit, is_too_large, lost};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
@@ -31,17 +29,16 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
     }
     let mut open = MigrationSession::beside(cx, statement).await?;
-    let (mut done, mut attempt, mut looked) = (0, 0, Instant::now());
+    let (mut done, mut retries, mut looked) = (0, Retries::default(), Instant::now());
     let ended = loop {
         // Halve the batch on each retry: a large one may conflict with clients every time.
-        let size = (BATCH >> attempt.min(6)).max(1);
+        let size = (BATCH >> retries.count().min(6)).max(1);
         match batch(&mut open, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
-            Ok(taken) => (done, attempt) = (done + taken, 0),
-            Err(error) if (lost(&error) || is_too_large(&error)) && attempt < TRIES => {
+            Ok(taken) => (done, retries) = (done + taken, Retries::default()),
+            Err(error) if (lost(&error) || is_too_large(&error)) && retries.are_left() => {
                 open.session.query("ROLLBACK").await?;
-                attempt += 1;
-                sleep(Duration::from_millis(10) * attempt).await;
+                retries.back_off().await;
             }
             Err(error) => break Err(error),
         }

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::rest;
 use super::chunks::{last_key, part_end};
 use super::throttle::wait_for_room;
-use super::{FEW as FEW_ROWS, TRIES, is_too_large, lost};
+use super::{FEW as FEW_ROWS, Retries, is_too_large};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
@@ -63,7 +63,7 @@ pub(crate) async fn until_few(
 
 /// Runs the UPDATE once over the table in chunks, including rows appended meanwhile. Chunks grow while few of their rows change.
 async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
-    let (mut upto, mut changed, mut size, mut attempt) = (None::<Vec<String>>, 0, ASKED[0], 0);
+    let (mut upto, mut changed, mut size, mut retries) = (None::<Vec<String>>, 0, ASKED[0], Retries::default());
     let mut looked = Instant::now();
     while let Some(last) = last_key(session, parts).await? {
         let mut count = 0;
@@ -77,10 +77,9 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
                     size = CHANGED;
                     continue;
                 }
-                Err(error) if lost(&error) && attempt < TRIES => {
-                    attempt += 1;
+                Err(error) if retries.allow(&error) => {
                     size = (size / 2).max(ASKED[1]);
-                    sleep(Duration::from_millis(10) * attempt).await;
+                    retries.back_off().await;
                     continue;
                 }
                 Err(error) if is_too_large(&error) && size > 1 => {
@@ -94,11 +93,11 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
             size = if rows * 2 > CHANGED {
                 CHANGED
             } else if took > ASKED_FOR {
-                (size / 2).max(ASKED[0])
+                (size / 2).max(ASKED[1])
             } else {
                 (size * 2).min(ASKED[2])
             };
-            (changed, count, attempt, upto) = (changed + rows, count + 1, 0, Some(end));
+            (changed, count, retries, upto) = (changed + rows, count + 1, Retries::default(), Some(end));
             if rows > 0 {
                 sleep(rest(took)).await;
             }
@@ -114,13 +113,12 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
 }
 
 /// Runs a statement, retrying on lock conflicts with clients. Returns the affected rows.
-async fn tried(session: &mut Session, sql: &str) -> Result<u64, ClusterError> {
-    let mut attempt = 0;
+pub(crate) async fn tried(session: &mut Session, sql: &str) -> Result<u64, ClusterError> {
+    let mut retries = Retries::default();
     loop {
         match session.execute(sql, None).await {
-            Err(error) if lost(&error) && attempt < TRIES => {
-                attempt += 1;
-                sleep(Duration::from_millis(10) * attempt).await;
+            Err(error) if retries.allow(&error) => {
+                retries.back_off().await;
             }
             done => return Ok(done?.affected_rows),
         }

@@ -1,0 +1,48 @@
+//! When and how often a backfill repeats a transaction that has lost against a client.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::cluster::ClusterError;
+use crate::server_error;
+
+/// How often a transaction is repeated.
+const MOST: u32 = 20;
+/// The mean wait grows by this with each repetition.
+const STEP: Duration = Duration::from_millis(10);
+
+/// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.
+pub(in crate::engine) fn lost(error: &ClusterError) -> bool {
+    matches!(
+        error.code(),
+        Some(server_error::CHECKREAD | server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK)
+    )
+}
+
+/// Counts the repetitions of one transaction.
+#[derive(Debug, Default)]
+pub(super) struct Retries(u32);
+
+impl Retries {
+    pub(super) fn count(&self) -> u32 {
+        self.0
+    }
+
+    /// Whether the transaction that got this error is to be repeated.
+    pub(super) fn allow(&self, error: &ClusterError) -> bool {
+        lost(error) && self.are_left()
+    }
+
+    pub(super) fn are_left(&self) -> bool {
+        self.0 < MOST
+    }
+
+    /// Counts a repetition and waits before it. The wait has jitter: a client with a fixed rhythm would win each time.
+    pub(super) async fn back_off(&mut self) {
+        self.0 += 1;
+        let percent = 50 + RandomState::new().hash_one(self.0) % 101;
+        sleep((STEP * self.0).mul_f64(percent as f64 / 100.0)).await;
+    }
+}

@@ -1,0 +1,173 @@
+//! Before the swap: makes each shadow table, starts its mirror, backfills it, and compares it with its table.
+
+use super::{Halt, ShadowTableDriver, done, on_nodes, triggers};
+use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::method::backfill::{self, lost};
+use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
+use crate::engine::apply::session::connection::NOT_KEPT;
+use crate::engine::apply::step::blockers::wait_until_clear;
+use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
+use crate::plan::facts::TableName;
+use crate::plan::{KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
+use crate::run::{Fault, FaultKind};
+
+/// How often a table is backfilled if rows are missing afterwards. A cascade can move a row behind the chunks, and fires no trigger.
+const ROUNDS: usize = 3;
+
+impl ShadowTableDriver<'_> {
+    pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        self.outlive_statements(cx).await?;
+        let mut mirrored = 0;
+        for table in self.tables {
+            match on_nodes(&mut cx.nodes, &table.shadow()).await? {
+                0 => break,
+                _ if self.is_mirrored(cx, table).await? => mirrored += 1,
+                _ => {
+                    cx.hint(format!("A node lacks the mirror of {}, so the copy begins again.", table.table));
+                    self.undo(cx).await?;
+                    mirrored = 0;
+                    break;
+                }
+            }
+        }
+        if mirrored == 0 {
+            self.preflight(cx).await?;
+        }
+        for (at, table) in self.tables.iter().enumerate() {
+            if at >= mirrored {
+                self.make_draft(cx, table).await?;
+                self.start_mirror(cx, table).await?;
+            }
+            self.backfill_and_compare(cx, table).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether every node has the shadow table and the triggers that write to it.
+    pub(super) async fn is_mirrored(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<bool, Halt> {
+        let everywhere = on_nodes(&mut cx.nodes, &table.shadow()).await? == cx.nodes.len();
+        Ok(everywhere && triggers::has_mirrors(&mut cx.nodes, table).await?)
+    }
+
+    /// Looks for what would stop the change only after hours of copying.
+    async fn preflight(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
+            return Err(failed(NOT_KEPT).into());
+        }
+        if let Err(why) = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await? {
+            return Err(Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into());
+        }
+        for table in self.tables {
+            if let Some(found) = rows_in_the_way(cx, &self.setup(table), &table.rows.irregular).await? {
+                return Err(not_begun(&found).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the empty table with the new definition.
+    async fn make_draft(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let draft = table.draft();
+        self.drop_tables(cx, [draft.clone()].into_iter()).await?;
+        backfill::forget_mark(cx, table.statement).await?;
+        self.send(cx, format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted()), "").await?;
+        for alter in &table.alters {
+            self.send(cx, alter.clone(), &self.before).await?;
+        }
+        let links = table.foreign_keys.iter().filter(|key| !key.after_backfill).map(|key| {
+            // A key to the table itself refers to the original table for now: there each row's parent exists already.
+            let parent = self.tables.iter().find(|other| other.table == key.link.parent && other.table != table.table);
+            Link {
+                parent: parent.map_or(key.link.parent.clone(), ShadowTable::shadow),
+                ..key.link.during(KeyStage::Backfill)
+            }
+        });
+        self.relink(cx, &draft, &[], &links.collect::<Vec<_>>()).await?;
+        let made = shape(&*definition(cx.nodes.writer_observer().await?, &draft).await?);
+        let only_in = |one: &[String], other: &[String]| one.iter().find(|line| !other.contains(line)).cloned();
+        let missing = only_in(&table.shape, &made).map(|line| format!("it has no {line}"));
+        match missing.or_else(|| only_in(&made, &table.shape).map(|line| format!("it has {line}"))) {
+            Some(why) => {
+                Err(failed(format!("The shadow table of {} differs from the plan: {why}.", table.table)).into())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Makes the mirror triggers node by node, and then starts them all at once by giving the draft the name that they write to.
+    async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        done(wait_until_clear(cx).await)?;
+        triggers::make_mirrors(&mut cx.nodes, table, &self.setup(table)).await?;
+        // The table itself is renamed there and back. That makes certification refuse every transaction that wrote to it before
+        // the mirror began, and has not committed yet.
+        let (live, aside) = (table.table.quoted(), format!("{}_start", table.shadow().table));
+        let aside = TableName::new(&table.table.database, aside).quoted();
+        let (draft, shadow) = (table.draft().quoted(), table.shadow().quoted());
+        self.send(cx, format!("RENAME TABLE {live} TO {aside}, {aside} TO {live}, {draft} TO {shadow}"), "").await
+    }
+
+    async fn backfill_and_compare(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let (setup, rows) = (self.setup(table), &table.rows);
+        let mut round = 1;
+        loop {
+            self.backfill(cx, table).await?;
+            self.link_to_itself(cx, table).await?;
+            if let Some(found) = rows_in_the_way(cx, &setup, &rows.irregular).await? {
+                return Err(failed(found).into());
+            }
+            match compare_copy(cx, &setup, &rows.checksums, &rows.compared).await? {
+                None => return Ok(()),
+                Some(Mismatch::Count { table: all, copy }) if copy < all && round < ROUNDS => round += 1,
+                Some(mismatch) => return Err(mismatch.fault().into()),
+            }
+            backfill::forget_mark(cx, table.statement).await?;
+        }
+    }
+
+    /// Adds the foreign keys that had to wait for the backfill, and makes up for their cascades until then.
+    async fn link_to_itself(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let shadow = table.shadow();
+        for link in table.foreign_keys.iter().filter(|key| key.after_backfill).map(|key| &key.link) {
+            self.relink(cx, &shadow, &[], &[Link { parent: shadow.clone(), ..link.during(KeyStage::Swap) }]).await?;
+            if let Some(sql) = link.missed_cascades(&shadow) {
+                let mut session = cx.nodes.on_writer().await?;
+                let done = backfill::tried(&mut session, &sql).await;
+                session.close().await;
+                done?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the rows that the shadow table lacks, from the progress mark on.
+    async fn backfill(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let source = &self.statement.source;
+        let session = source.session.iter().chain([&table.rows.settings]).cloned().collect();
+        let work = RowWork::in_chunks(table.statement, table.rows.parts.clone());
+        let statement = PlannedStatement {
+            index: table.statement,
+            source: StatementSource { session, ..source.clone() },
+            execute: table.rows.backfill.clone(),
+            rows: Some(RowWork { lock: Some(table.rows.lock.clone()), ..work }),
+            ..self.statement.clone()
+        };
+        loop {
+            let copied = backfill::in_chunks(cx, &statement).await;
+            // Whatever happens to a shadow table, the statement has changed none of the application's rows.
+            cx.request.is_half_way = false;
+            match copied {
+                Ok(_) => return Ok(()),
+                // A long transaction of a client is no reason to throw hours of copying away.
+                Err(error) if lost(&error) => {
+                    cx.run.reporter.waiting(&format!("Clients hold rows of {}.", table.table))
+                }
+                Err(error) if error.code().is_some() && !error.is_not_ready() => {
+                    let text =
+                        format!("A row of {} could not be copied, and the table is as it was: {error}", table.table);
+                    return Err(failed_by(&error, text).into());
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Runs the shadow table method (`SHADOW-TABLE`); docs/shadow-table.md has its steps.
+//!
+//! Every step leaves the tables in a state in which clients can go on writing, with triggers and foreign keys in force. Each
+//! step also finds out from the servers what is left of it, so a run that was killed repeats it.
+
+mod backfill;
+mod foreign_keys;
+mod handover;
+mod swap;
+mod triggers;
+
+use super::toi;
+use crate::cluster::{ClusterError, Session};
+use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::nodes::Nodes;
+use crate::plan::facts::TableName;
+use crate::plan::{PlannedStatement, ShadowTable};
+use crate::run::{Answer, Direction, Fault};
+
+/// Why a step has not ended well, as the state machine hears it.
+struct Halt(Answer);
+
+impl From<ClusterError> for Halt {
+    fn from(error: ClusterError) -> Self {
+        Self(answer(error))
+    }
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self(Answer::Failed(fault))
+    }
+}
+
+/// Lets `?` pass on the answer of another driver.
+fn done(answer: Answer) -> Result<(), Halt> {
+    if answer == Answer::Done { Ok(()) } else { Err(Halt(answer)) }
+}
+
+fn answered(outcome: Result<(), Halt>) -> Answer {
+    outcome.map_or_else(|halt| halt.0, |()| Answer::Done)
+}
+
+/// The driver of the shadow table method, for the statements of one swap.
+pub(crate) struct ShadowTableDriver<'a> {
+    /// The first statement of the swap.
+    statement: &'a PlannedStatement,
+    /// Parents stand before their children.
+    tables: &'a [ShadowTable],
+    /// The session setup (`USE`, `SET`) of the migration.
+    before: String,
+}
+
+impl<'a> ShadowTableDriver<'a> {
+    /// The driver for the current pass; `None` if the pass uses no shadow table.
+    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
+        let statement = cx.statement(0).filter(|statement| !statement.shadow_tables.is_empty())?;
+        let before = cx.text(0, Direction::Forward).map(|(_, _, before)| before).unwrap_or_default();
+        Some(Self { statement, tables: &statement.shadow_tables, before })
+    }
+
+    /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
+    pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
+        answered(Box::pin(self.fill_all(cx)).await)
+    }
+
+    /// Gives the shadow tables the triggers and the children of their tables, and swaps them in on all nodes.
+    pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
+        answered(Box::pin(self.hand_over(cx)).await)
+    }
+
+    /// After the swap, gives triggers and foreign keys their names back and drops the old tables. Before it, undoes everything.
+    pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
+        answered(Box::pin(self.finish_or_undo(cx)).await)
+    }
+
+    /// Whether the tables were swapped on a node, and the clean-up has not ended.
+    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+        if exists(cx.observer(node).await?, &self.tables[0].old()).await? {
+            return Ok(true);
+        }
+        Ok(self.read_handover(cx).await?.is_some_and(|handover| handover.swapped))
+    }
+
+    /// Names something of the change that is still there; `None` if nothing is.
+    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        for table in self.tables {
+            for node in 0..cx.nodes.len() {
+                let observer = cx.observer(node).await?;
+                let mut is_left = triggers::temporary(observer, table).await? > 0;
+                for name in [table.draft(), table.shadow(), table.old()] {
+                    is_left |= exists(observer, &name).await?;
+                }
+                if is_left {
+                    let (node, tag) = (cx.name(node), &table.tag);
+                    return Ok(Some(format!("node {node} still has tables or triggers with `{tag}` in their names")));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends a statement that only prepares or cleans up to all nodes.
+    async fn send(&self, cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), Halt> {
+        done(toi::send_quietly(cx, self.statement.index, sql, before).await)
+    }
+
+    /// Drops those of the tables that any node has.
+    async fn drop_tables(&self, cx: &mut Context<'_>, tables: impl Iterator<Item = TableName>) -> Result<(), Halt> {
+        for table in tables {
+            if on_nodes(&mut cx.nodes, &table).await? > 0 {
+                self.send(cx, format!("DROP TABLE IF EXISTS {}", table.quoted()), "").await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The migration's session setup, followed by the settings under which the rows of `table` are copied.
+    fn setup(&self, table: &ShadowTable) -> String {
+        format!("{}; {}", self.before, table.rows.settings)
+    }
+}
+
+async fn exists(session: &mut Session, table: &TableName) -> Result<bool, ClusterError> {
+    const TABLE: &str = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    Ok(!session.query_with(TABLE, (&table.database, &table.table)).await?.is_empty())
+}
+
+/// How many nodes have a table.
+async fn on_nodes(nodes: &mut Nodes, table: &TableName) -> Result<usize, ClusterError> {
+    let mut count = 0;
+    for node in 0..nodes.len() {
+        count += usize::from(exists(nodes.observer(node).await?, table).await?);
+    }
+    Ok(count)
+}

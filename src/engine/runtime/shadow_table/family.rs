@@ -1,0 +1,93 @@
+//! Writes the migration that changes the type of a key column together with all columns that foreign keys tie to it.
+
+use std::collections::BTreeMap;
+
+use super::surroundings::definition;
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::ddl::model::{Column, ColumnType, Table, same_name};
+use crate::ddl::{Reason, column_definition};
+use crate::plan::facts::TableName;
+use crate::plan::{Analysis, Link, Method, Plan};
+use crate::server_error;
+
+/// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
+pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan, analyses: &[Analysis]) {
+    let errors = [server_error::FK_COLUMN_CANNOT_CHANGE, server_error::FK_COLUMN_CANNOT_CHANGE_CHILD];
+    for (planned, analysis) in plan.statements.iter_mut().zip(analyses) {
+        let is_tied = errors.iter().any(|code| planned.why().contains(&format!("error {code}")));
+        let (Method::Refuse, true, Some(table)) = (planned.method, is_tied, planned.table()) else { continue };
+        let Some(changes) = analysis.before.as_deref().zip(analysis.after.as_deref()).and_then(new_types) else {
+            continue;
+        };
+        let read = async |session: &mut Session| migration(session, &table, &changes, Some(&planned.source.sql)).await;
+        if let Ok(sql) = connector.observe(node, read).await {
+            let text =
+                format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
+            planned.alternatives.insert(0, Reason::new("change-together", text));
+        }
+    }
+}
+
+/// The columns that get another type. `None` if one of them also gets another name, which the foreign keys would have to follow.
+fn new_types((before, after): (&Table, &Table)) -> Option<Vec<(String, ColumnType)>> {
+    let pairs = after.columns.iter().filter_map(|new| Some((before.column_by_id(new.id)?, new)));
+    let changed = pairs.filter(|(old, new)| old.data_type != new.data_type);
+    changed.map(|(old, new)| (old.name == new.name).then(|| (new.name.clone(), new.data_type.clone()))).collect()
+}
+
+/// The statements that give the columns `changes` of `table` their new types. `written` is the user's own statement for that.
+pub(crate) async fn migration(
+    session: &mut Session,
+    table: &TableName,
+    changes: &[(String, ColumnType)],
+    written: Option<&str>,
+) -> Result<String, ClusterError> {
+    let mut columns: Vec<(TableName, String, &ColumnType)> =
+        changes.iter().map(|(name, to)| (table.clone(), name.clone(), to)).collect();
+    let mut links: Vec<Link> = Vec::new();
+    let mut next = 0;
+    while let Some((owner, name, to)) = columns.get(next).cloned() {
+        for link in links_of(session, &owner).await? {
+            let sides = link
+                .columns
+                .iter()
+                .zip(&link.parent_columns)
+                .map(|(one, other)| [(&link.child, one), (&link.parent, other)]);
+            let is_it = |(table, column): &(&TableName, &String)| **table == owner && same_name(column, &name);
+            let Some(pair) = sides.into_iter().find(|pair| pair.iter().any(is_it)) else { continue };
+            for (table, column) in pair {
+                if !columns.iter().any(|known| known.0 == *table && same_name(&known.1, column)) {
+                    columns.push((table.clone(), column.clone(), to));
+                }
+            }
+            links.extend((!links.contains(&link)).then_some(link));
+        }
+        next += 1;
+    }
+    let mut modified: BTreeMap<TableName, Vec<String>> = BTreeMap::new();
+    for (owner, name, to) in columns.into_iter().skip(written.map_or(0, |_| changes.len())) {
+        let defined = definition(session, &owner).await?;
+        let column = defined.column(&name).map(|old| Column { data_type: to.clone(), ..old.clone() });
+        modified
+            .entry(owner)
+            .or_default()
+            .extend(column.map(|new| format!("MODIFY {}", column_definition(&defined, &new))));
+    }
+    let alter = |table: &TableName, clauses: &str| format!("ALTER TABLE {} {clauses}", table.quoted());
+    let dropped = links.iter().map(|link| alter(&link.child, &format!("DROP FOREIGN KEY {}", quote_name(&link.name))));
+    let modified = modified.iter().map(|(table, clauses)| alter(table, &clauses.join(", ")));
+    let added = links.iter().map(|link| alter(&link.child, &link.clause()));
+    let all = dropped.chain(written.map(str::to_owned)).chain(modified).chain(added);
+    Ok(all.map(|sql| sql + ";").collect::<Vec<_>>().join(" "))
+}
+
+/// The foreign keys of a table and of its children.
+async fn links_of(session: &mut Session, table: &TableName) -> Result<Vec<Link>, ClusterError> {
+    let seen = tables(session, Tables::Named(std::slice::from_ref(table))).await?;
+    let mut links = Vec::new();
+    for child in seen.tables.values().flat_map(|facts| &facts.referred_by).chain([table]) {
+        links.extend(Link::all_of(child, &*definition(session, child).await?));
+    }
+    Ok(links)
+}

@@ -1,0 +1,66 @@
+//! Reads what a table hands over to its shadow table at the swap: its triggers, and the foreign keys of its children.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::own_triggers::{self, OwnTrigger};
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Session};
+use crate::ddl::model::{Catalog, Settings, Table};
+use crate::ddl::parse;
+use crate::plan::facts::TableName;
+use crate::plan::{Link, SHADOW_TABLE_PREFIX, ShadowTable};
+
+/// The triggers and children that the tables of a swap have now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Surroundings {
+    /// The foreign keys that refer to the tables from outside the swap.
+    pub(crate) children: Vec<Link>,
+    /// The triggers of each table, in the order of the tables and then in that of firing.
+    pub(crate) triggers: Vec<Vec<OwnTrigger>>,
+}
+
+impl Surroundings {
+    /// Reads them on one node. The inner error is a sentence on why they cannot be handed over.
+    pub(crate) async fn read(
+        session: &mut Session,
+        shadows: &[ShadowTable],
+    ) -> Result<Result<Self, String>, ClusterError> {
+        let names: Vec<TableName> = shadows.iter().map(|shadow| shadow.table.clone()).collect();
+        let seen = tables(session, Tables::Named(&names)).await?;
+        if seen.dictionary.is_err() {
+            return Ok(Err("Without the privilege PROCESS, not all foreign keys to the table can be seen.".to_owned()));
+        }
+        let mut children: Vec<&TableName> = seen.tables.values().flat_map(|facts| &facts.referred_by).collect();
+        children.retain(|child| !names.contains(child) && !child.table.starts_with(SHADOW_TABLE_PREFIX));
+        children.sort();
+        children.dedup();
+        let mut found = Self::default();
+        for child in children {
+            let table = definition(session, child).await?;
+            if table.versioning.is_some() || table.incomplete {
+                return Ok(Err(format!("The foreign key of {child} cannot be moved to the new table.")));
+            }
+            found.children.extend(Link::all_of(child, &table).into_iter().filter(|link| names.contains(&link.parent)));
+        }
+        for shadow in shadows {
+            match own_triggers::own(session, shadow).await? {
+                Ok(own) => found.triggers.push(own),
+                Err(why) => return Ok(Err(why)),
+            }
+        }
+        Ok(Ok(found))
+    }
+}
+
+/// A table as the node has it now.
+pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
+    let show = format!("SET STATEMENT sql_mode = '' FOR SHOW CREATE TABLE {}", table.quoted());
+    let rows = session.query(&show).await?;
+    let create: String = rows.first().map(|row| row.get(1)).transpose()?.unwrap_or_default();
+    let settings = Settings::of(session.version()?);
+    let tree = parse(&create, settings.dialect);
+    let read = Catalog::new(settings).apply(&tree, &create, Some(&table.database)).after;
+    read.ok_or_else(|| ClusterError::Unsupported(format!("The definition of {table} could not be read.")))
+}

@@ -1,0 +1,196 @@
+//! The foreign keys of shadow tables. A cascade fires no trigger, so a shadow table needs the same keys to stay equal to its table.
+
+use serde::{Deserialize, Serialize};
+
+use super::{TableChange, short_digest};
+use crate::ddl::ast::ReferentialAction;
+use crate::ddl::model::{ForeignKey, Table, same_name};
+use crate::plan::Values;
+use crate::plan::facts::TableName;
+use crate::sql::quote_name;
+
+/// A foreign key, with all that is needed to make it again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    pub child: TableName,
+    pub name: String,
+    pub columns: Vec<String>,
+    pub parent: TableName,
+    pub parent_columns: Vec<String>,
+    /// The action on a delete of the parent, such as `CASCADE`; `None` for RESTRICT, which the server does not print.
+    pub on_delete: Option<String>,
+    pub on_update: Option<String>,
+}
+
+/// When a foreign key has a temporary name. A database cannot hold two keys of one name, and one statement cannot drop a key and
+/// add it again under the same name, so each stage has a name of its own.
+#[derive(Clone, Copy, Debug)]
+pub enum KeyStage {
+    /// On the shadow table, from its creation.
+    Backfill = 1,
+    /// Pointing at a shadow table, from just before the swap.
+    Swap = 2,
+    /// On the original table, from just before the swap.
+    Retired = 3,
+}
+
+/// A foreign key of a table that is swapped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShadowLink {
+    #[serde(flatten)]
+    pub link: Link,
+    /// The shadow table gets the key only when it is full. That is so for a key to itself whose columns change their type.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_backfill: bool,
+}
+
+impl Link {
+    /// What the name of a foreign key begins with around the swap.
+    pub(crate) const TEMPORARY_PREFIX: &str = "galera_schema_key_";
+
+    /// The foreign keys of `table`, which is called `child`.
+    pub(crate) fn all_of(child: &TableName, table: &Table) -> Vec<Self> {
+        table.foreign_keys.iter().map(|key| Self::of(child, table, key)).collect()
+    }
+
+    fn of(child: &TableName, table: &Table, key: &ForeignKey) -> Self {
+        let action = |action: ReferentialAction| match action {
+            ReferentialAction::Restrict | ReferentialAction::SetDefault => None,
+            ReferentialAction::Cascade => Some("CASCADE".to_owned()),
+            ReferentialAction::SetNull => Some("SET NULL".to_owned()),
+            ReferentialAction::NoAction => Some("NO ACTION".to_owned()),
+        };
+        Self {
+            child: child.clone(),
+            name: key.name.clone(),
+            columns: key.columns.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
+            parent: parent_of(child, key),
+            parent_columns: key.parent_columns.clone(),
+            on_delete: action(key.on_delete),
+            on_update: action(key.on_update),
+        }
+    }
+
+    /// The key under its temporary name.
+    #[must_use]
+    pub(crate) fn during(&self, stage: KeyStage) -> Self {
+        let digest = short_digest(&format!("{} {}", self.child, self.name.to_lowercase()));
+        Self { name: format!("{}{}_{digest}", Self::TEMPORARY_PREFIX, stage as u8), ..self.clone() }
+    }
+
+    /// What is left of a restricting key on the original table, once the shadow table enforces it. After the swap the original's
+    /// rows are stale, and must not keep clients from deleting a parent. Only a cascade on update has to stay until then.
+    pub(crate) fn retired(&self) -> Option<Self> {
+        let cascades = matches!(self.on_update.as_deref(), Some("CASCADE" | "SET NULL"));
+        cascades.then(|| Self { on_delete: self.on_update.clone(), ..self.during(KeyStage::Retired) })
+    }
+
+    /// For a key to its own table that `shadow` got only after its backfill: the statement that makes up for the cascades that the
+    /// shadow table has missed. Those have left orphans. A cascade on update needs none, as InnoDB restricts it within one table.
+    pub(crate) fn missed_cascades(&self, shadow: &TableName) -> Option<String> {
+        let each = |text: &dyn Fn(String, String) -> String, between: &str| {
+            let pairs = self.columns.iter().zip(&self.parent_columns);
+            pairs.map(|(own, parent)| text(quote_name(own), quote_name(parent))).collect::<Vec<_>>().join(between)
+        };
+        let shadow = shadow.quoted();
+        let change = match self.on_delete.as_deref()? {
+            "CASCADE" => format!("DELETE FROM {shadow}"),
+            "SET NULL" => format!("UPDATE {shadow} SET {}", each(&|own, _| format!("{own} = NULL"), ", ")),
+            _ => return None,
+        };
+        // The cursor reads without locks, and each change locks only the children of one parent.
+        Some(format!(
+            "BEGIN NOT ATOMIC FOR orphan IN (SELECT DISTINCT {} FROM {shadow} AS c WHERE {} AND NOT EXISTS (SELECT 1 FROM {shadow} \
+             AS p WHERE {})) DO {change} WHERE {}; END FOR; END",
+            each(&|own, _| format!("c.{own}"), ", "),
+            each(&|own, _| format!("c.{own} IS NOT NULL"), " AND "),
+            each(&|own, parent| format!("p.{parent} = c.{own}"), " AND "),
+            each(&|own, _| format!("{own} = orphan.{own}"), " AND "),
+        ))
+    }
+
+    /// The clause of ALTER TABLE that adds the key.
+    pub(crate) fn clause(&self) -> String {
+        let list = |names: &[String]| names.iter().map(|name| quote_name(name)).collect::<Vec<_>>().join(", ");
+        let (name, columns, parent) = (quote_name(&self.name), list(&self.columns), self.parent.quoted());
+        let actions = [("DELETE", &self.on_delete), ("UPDATE", &self.on_update)];
+        let action = |(event, action): (&str, &Option<String>)| Some(format!(" ON {event} {}", action.as_ref()?));
+        let (parent_columns, actions) =
+            (list(&self.parent_columns), String::from_iter(actions.into_iter().filter_map(action)));
+        format!("ADD CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {parent} ({parent_columns}){actions}")
+    }
+}
+
+fn parent_of(child: &TableName, key: &ForeignKey) -> TableName {
+    TableName::new(key.parent_database.as_ref().unwrap_or(&child.database), &key.parent_table)
+}
+
+/// Whether two foreign keys of a table tie the same columns to the same parent, whatever their names and actions.
+pub(in crate::plan) fn joins_alike(child: &TableName, one: &ForeignKey, other: &ForeignKey) -> bool {
+    one.columns == other.columns && parent_of(child, one) == parent_of(child, other)
+}
+
+/// What a key does to the child's rows on a delete and on an update of the parent.
+fn cascades(key: &ForeignKey) -> [Option<ReferentialAction>; 2] {
+    let changes_rows = |action: &_| matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull);
+    [key.on_delete, key.on_update].map(|action| Some(action).filter(changes_rows))
+}
+
+/// The foreign keys that forbid the delete of a parent, both before and after the change.
+pub(super) fn restricting(table: &TableName, Values { before, after }: Values<'_>) -> Vec<Link> {
+    let restricts = |key: &&ForeignKey| cascades(key)[0].is_none();
+    let stays = |key: &&ForeignKey| after.foreign_keys.iter().filter(restricts).any(|it| joins_alike(table, key, it));
+    before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
+}
+
+/// The foreign keys of a table's shadow. `together` are all tables of the swap.
+pub(super) fn of_shadow(
+    table: &TableName,
+    Values { before, after }: Values<'_>,
+    together: &[&TableName],
+) -> Result<Vec<ShadowLink>, String> {
+    let is_in = |key: &ForeignKey, other: &Table| {
+        other.foreign_keys.iter().any(|it| joins_alike(table, key, it) && cascades(key) == cascades(it))
+    };
+    for (one, other) in [(before, after), (after, before)] {
+        if let Some(key) = one.foreign_keys.iter().find(|key| key.cascades() && !is_in(key, other)) {
+            return Err(format!(
+                "The foreign key `{}` would cascade in only one of the two tables. Change it in a migration of its own.",
+                key.name
+            ));
+        }
+    }
+    let is_unchanged = |name: &String| {
+        let old = after.column(name).and_then(|new| Some((before.column_by_id(new.id)?, new)));
+        old.is_some_and(|(old, new)| same_name(&old.name, &new.name) && old.data_type == new.data_type)
+    };
+    let link = |key: &ForeignKey| {
+        let link = Link::of(table, after, key);
+        // Until it is full, the shadow table finds the parents of its own rows in the original table, which needs equal types.
+        let after_backfill = link.parent == *table && !link.parent_columns.iter().all(is_unchanged);
+        if after_backfill && !is_in(key, before) {
+            return Err(format!("The new foreign key `{}` refers to its own table, whose key changes.", key.name));
+        }
+        let is_new = key.columns.iter().any(|id| before.column_by_id(*id).is_none());
+        if is_new && link.parent != *table && together.contains(&&link.parent) {
+            return Err(format!("The foreign key `{}` is on a new column, and its parent changes too.", key.name));
+        }
+        Ok(ShadowLink { link, after_backfill })
+    };
+    after.foreign_keys.iter().map(link).collect()
+}
+
+/// Sorts the tables so that each stands after its parents. A child's rows can be copied only when those of its parents are there.
+pub(super) fn parents_first(mut waiting: Vec<TableChange<'_>>) -> Result<Vec<TableChange<'_>>, String> {
+    let mut sorted = Vec::new();
+    while !waiting.is_empty() {
+        let waits = |change: &TableChange<'_>| {
+            let keys = change.values.before.foreign_keys.iter().chain(&change.values.after.foreign_keys);
+            let mut parents = keys.map(|key| parent_of(change.table, key)).filter(|parent| parent != change.table);
+            parents.any(|parent| waiting.iter().any(|other| *other.table == parent))
+        };
+        let next = waiting.iter().position(|change| !waits(change));
+        sorted.push(waiting.remove(next.ok_or("The foreign keys of the tables form a circle.")?));
+    }
+    Ok(sorted)
+}

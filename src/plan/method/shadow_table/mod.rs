@@ -1,0 +1,153 @@
+//! The shadow table method (`SHADOW-TABLE`): a second table gets the new definition, triggers mirror each write into it, chunks
+//! backfill it, and one RENAME swaps it in. The table's triggers and foreign keys stay in force throughout (docs/shadow-table.md).
+//!
+//! `step` reads one ALTER TABLE, `foreign_keys` plans its keys, and `rows` writes the SQL that moves the rows.
+
+mod foreign_keys;
+mod rows;
+mod step;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+pub(super) use foreign_keys::joins_alike;
+pub use foreign_keys::{KeyStage, Link, ShadowLink};
+pub use rows::{Mirror, RowCopy};
+pub use step::AlterStep;
+
+use super::pt_osc::{Values, shape};
+use super::temporary_names::{OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
+use crate::ddl::model::ColumnDefault;
+use crate::plan::facts::TableName;
+
+/// How one table is changed through a shadow table. Tables that are swapped together stand in a list, parents first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShadowTable {
+    pub table: TableName,
+    /// The number of the last statement that alters the table. The backfill's progress is kept under it.
+    pub statement: usize,
+    /// The part that the names of all temporary objects of this table share.
+    pub tag: String,
+    /// The ALTER TABLE statements that give an empty copy of the table its new definition, without foreign keys.
+    pub alters: Vec<String>,
+    /// The columns and keys that the shadow table must have then.
+    pub shape: Vec<String>,
+    /// The foreign keys that the table has in the end.
+    pub foreign_keys: Vec<ShadowLink>,
+    /// The foreign keys of the original table that forbid deletes of a parent, and that the shadow table has too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restricting: Vec<Link>,
+    /// The old and the new name of each renamed column.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renamed: Vec<(String, String)>,
+    /// The tables that refer to this one today. Sessions that lock them would block the swap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub children: Vec<TableName>,
+    /// The shadow table takes over the table's AUTO_INCREMENT counter.
+    pub keeps_counter: bool,
+    pub rows: RowCopy,
+}
+
+impl ShadowTable {
+    /// The shadow tables for neighbouring statements, each given with its number. The error is a sentence on why there are none.
+    pub(crate) fn of(steps: &[(usize, &AlterStep)]) -> Result<Vec<Self>, String> {
+        let mut changes: Vec<TableChange<'_>> = Vec::new();
+        for &(statement, step) in steps {
+            match changes.iter_mut().find(|change| *change.table == step.table) {
+                Some(change) => change.follow(statement, step)?,
+                None => changes.push(TableChange::of(statement, step)),
+            }
+        }
+        let changes = foreign_keys::parents_first(changes)?;
+        let tables: Vec<&TableName> = changes.iter().map(|change| change.table).collect();
+        // Children get the lower numbers, so that dropping the tables in the order of their names works.
+        changes.iter().enumerate().map(|(at, change)| change.shadow_table(tables.len() - at, &tables)).collect()
+    }
+
+    /// The table that is filled, and that the mirror triggers write to.
+    pub(crate) fn shadow(&self) -> TableName {
+        shadow_name(&self.table, &self.tag, "")
+    }
+
+    /// The shadow table's name while it is prepared. The mirror triggers do not see it yet.
+    pub(crate) fn draft(&self) -> TableName {
+        shadow_name(&self.table, &self.tag, "_draft")
+    }
+
+    /// The original table's name after the swap.
+    pub(crate) fn old(&self) -> TableName {
+        TableName::new(&self.table.database, format!("{OLD_TABLE_PREFIX}{}", self.tag))
+    }
+
+    /// The name that a column of the original table has in the shadow table.
+    pub(crate) fn new_name<'n>(&'n self, column: &'n str) -> &'n str {
+        self.renamed.iter().find(|(old, _)| old.eq_ignore_ascii_case(column)).map_or(column, |(_, new)| new)
+    }
+}
+
+fn shadow_name(table: &TableName, tag: &str, ending: &str) -> TableName {
+    TableName::new(&table.database, format!("{SHADOW_TABLE_PREFIX}{tag}{ending}"))
+}
+
+/// Eight hexadecimal digits that stand for a text in the name of a temporary object.
+fn short_digest(text: &str) -> String {
+    Sha256::digest(text).iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// All that neighbouring statements do to one table.
+struct TableChange<'s> {
+    table: &'s TableName,
+    statement: usize,
+    values: Values<'s>,
+    steps: Vec<&'s AlterStep>,
+}
+
+impl<'s> TableChange<'s> {
+    fn of(statement: usize, step: &'s AlterStep) -> Self {
+        Self { table: &step.table, statement, values: step.values(), steps: vec![step] }
+    }
+
+    fn follow(&mut self, statement: usize, step: &'s AlterStep) -> Result<(), String> {
+        let (so_far, next) = (self.values, step.values());
+        // Two conversions in a row, such as to INT and back to DECIMAL, store other values than one from the first to the last type.
+        let converts_twice = so_far.changed_values().any(|one| next.changed_values().any(|other| one == other));
+        // The default of a new column may read another column, which must be as it was then.
+        let computes = so_far.after.columns.iter().any(|column| {
+            let reads = matches!(&column.default, ColumnDefault::Expression { columns, .. } if !columns.is_empty());
+            reads && so_far.before.column_by_id(column.id).is_none()
+        });
+        // A generated column that becomes a plain one keeps what it was computed from at that time.
+        let freezes = next.pairs().any(|(old, new)| old.generated.is_some() && new.generated.is_none());
+        if converts_twice || computes || freezes || !so_far.after.columns.iter().eq(next.before.columns.iter()) {
+            return Err(format!("Statement {statement} converts values that an earlier statement has converted."));
+        }
+        if step.zone != self.steps[0].zone {
+            return Err(format!("Statement {statement} runs in another time zone."));
+        }
+        (self.statement, self.values.after) = (statement, next.after);
+        self.steps.push(step);
+        Ok(())
+    }
+
+    /// `together` are all tables of the swap.
+    fn shadow_table(&self, number: usize, together: &[&TableName]) -> Result<ShadowTable, String> {
+        let Values { before, after } = self.values;
+        let tag = format!("{number}_{}", short_digest(&format!("{} {}", self.table, self.statement)));
+        let draft = shadow_name(self.table, &tag, "_draft");
+        let renamed = self.values.pairs().filter(|(old, new)| old.name != new.name);
+        Ok(ShadowTable {
+            table: self.table.clone(),
+            statement: self.statement,
+            alters: self.steps.iter().filter_map(|step| step.statement_on(&draft)).collect(),
+            shape: shape(after),
+            foreign_keys: foreign_keys::of_shadow(self.table, self.values, together)?,
+            restricting: foreign_keys::restricting(self.table, self.values),
+            renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
+            children: Vec::new(),
+            keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))
+                && !self.steps.iter().any(|step| step.sets_counter),
+            rows: RowCopy::of(self.table, &tag, self.values, &self.steps[0].zone)?,
+            tag,
+        })
+    }
+}

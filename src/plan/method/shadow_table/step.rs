@@ -1,0 +1,157 @@
+//! One ALTER TABLE as a shadow table needs it: its clauses without foreign keys, which the run moves by itself.
+
+use std::sync::Arc;
+
+use crate::ddl::ServerProfile;
+use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
+use crate::ddl::model::{Applied, Key, Table, same_name};
+use crate::plan::facts::TableName;
+use crate::plan::method::pt_osc::{Values, session_objections, time_zone};
+use crate::sql::quote_name;
+
+/// An ALTER TABLE whose clauses can be applied to an empty copy of its table.
+#[derive(Clone, Debug)]
+pub struct AlterStep {
+    pub(crate) table: TableName,
+    before: Arc<Table>,
+    after: Arc<Table>,
+    /// The text after `ALTER TABLE name`. Empty if the statement changes only foreign keys.
+    clauses: String,
+    /// The migration's time zone, as a value for SET.
+    pub(super) zone: String,
+    /// The statement has `AUTO_INCREMENT = n`.
+    pub(super) sets_counter: bool,
+}
+
+impl AlterStep {
+    /// `None` for anything but an ALTER TABLE of a known table. The error is a sentence on why no shadow table can run it.
+    pub(crate) fn of(
+        statement: &Statement,
+        text: &str,
+        session: &[String],
+        applied: &Applied,
+        profile: &ServerProfile,
+    ) -> Option<Result<Self, String>> {
+        let Body::AlterTable(alter) = &statement.body else { return None };
+        let (before, after) = applied.before.clone().zip(applied.after.clone())?;
+        let table = TableName::new(before.database.as_ref()?, &before.name);
+        let objection = against_tables(&before, &after)
+            .or_else(|| alter.ignore.then_some("IGNORE drops rows that violate a key."))
+            .or_else(|| alter.operations().find_map(against_clause))
+            .map(str::to_owned)
+            .or_else(|| session_objections(statement, text, session, profile, false).into_iter().next());
+        if let Some(objection) = objection {
+            return Some(Err(objection));
+        }
+        let Some(zone) = time_zone(statement, text, session, profile.settings.dialect) else {
+            return Some(Err("The migration takes its time zone from a variable.".to_owned()));
+        };
+        let sets_counter =
+            alter.operations().any(|it| matches!(it, Operation::Option(option) if option.name == "auto_increment"));
+        let clauses = clauses(alter, text, Values { before: &before, after: &after });
+        Some(Ok(Self { table, before, after, clauses, zone, sets_counter }))
+    }
+
+    pub(super) fn values(&self) -> Values<'_> {
+        Values { before: &self.before, after: &self.after }
+    }
+
+    /// The statement for another table of the same definition; `None` if nothing is left of it.
+    pub(super) fn statement_on(&self, table: &TableName) -> Option<String> {
+        (!self.clauses.is_empty()).then(|| format!("ALTER TABLE {} {}", table.quoted(), self.clauses))
+    }
+}
+
+fn against_tables(before: &Table, after: &Table) -> Option<&'static str> {
+    let any = |is_so: fn(&Table) -> bool| is_so(before) || is_so(after);
+    Some(if any(|table| !table.is_sure() || table.temporary) {
+        "The table's definition is not fully known."
+    } else if any(|table| !table.is_innodb()) {
+        "Triggers write to it in the application's own transactions, so both tables must be InnoDB."
+    } else if any(|table| table.versioning.is_some() || !table.periods.is_empty()) {
+        "A copy does not keep a table's history."
+    } else if any(has_own_directory) {
+        "It would not be in the table's DATA DIRECTORY."
+    } else {
+        return None;
+    })
+}
+
+fn has_own_directory(table: &Table) -> bool {
+    let partitions = table.partitioning.iter().flat_map(|it| &it.partitions).map(|it| &it.options);
+    partitions.chain([&table.options.others]).flat_map(|it| it.keys()).any(|name| name.contains("directory"))
+}
+
+/// Why a clause is not known to do the same to an empty copy that is filled afterwards.
+fn against_clause(clause: &Operation) -> Option<&'static str> {
+    use Operation as O;
+    Some(match clause {
+        O::AddColumn { column, .. } | O::ModifyColumn { column, .. } | O::ChangeColumn { column, .. }
+            if column.references.is_some() =>
+        {
+            "A column has REFERENCES in its definition. Write the foreign key as a clause of its own."
+        }
+        O::RenameTable(_) => "The statement renames the table. Do that in a statement of its own.",
+        O::AddSystemVersioning | O::DropSystemVersioning | O::AddPeriod { .. } | O::DropPeriod { .. } => {
+            "A copy does not keep a table's history."
+        }
+        O::DiscardTablespace | O::ImportTablespace | O::Partition(_) | O::Keys(_) | O::OrderBy(_) => {
+            "The statement works on the files or partitions that the table has now."
+        }
+        O::Opaque => "A clause was not understood.",
+        O::AddColumn { .. }
+        | O::DropColumn { .. }
+        | O::ModifyColumn { .. }
+        | O::ChangeColumn { .. }
+        | O::RenameColumn { .. }
+        | O::SetDefault { .. }
+        | O::DropDefault { .. }
+        | O::AddKey(_)
+        | O::DropKey { .. }
+        | O::DropPrimaryKey { .. }
+        | O::RenameKey { .. }
+        | O::AlterKey { .. }
+        | O::AddForeignKey(_)
+        | O::DropForeignKey { .. }
+        | O::AddCheck(_)
+        | O::DropConstraint { .. }
+        | O::Option(_)
+        | O::ConvertCharset { .. }
+        | O::Force
+        | O::Algorithm(_)
+        | O::Lock(_)
+        | O::PartitionBy(_)
+        | O::RemovePartitioning => return None,
+    })
+}
+
+/// The clauses as written, without hints and foreign keys. The index that a foreign key brings along takes that key's place.
+fn clauses(alter: &AlterTable, text: &str, Values { before, after }: Values<'_>) -> String {
+    let is_only_in = |key: &Key, other: &Table| key.generated_for_fk && other.keys.iter().all(|it| it.id != key.id);
+    let is_named = |key: &Key| {
+        alter.operations().any(|it| matches!(it, Operation::DropKey { name, .. } if same_name(&name.value, &key.name)))
+    };
+    let replaced = before.keys.iter().filter(|key| is_only_in(key, after) && !is_named(key));
+    let mut listed: Vec<String> = replaced.map(|key| format!("DROP KEY {}", quote_name(&key.name))).collect();
+    let mut implicit = after.keys.iter().filter(|key| is_only_in(key, before));
+    // Partitioning stands last, and without a comma.
+    let mut partitioning = "";
+    for clause in &alter.clauses {
+        let written = clause.span.of(text);
+        match &clause.operation {
+            Operation::Algorithm(_) | Operation::Lock(_) | Operation::DropForeignKey { .. } => {}
+            Operation::DropConstraint { name, .. } if before.foreign_key(&name.value).is_some() => {}
+            Operation::AddForeignKey(_) => listed.extend(implicit.next().map(|key| add_key(key, after))),
+            Operation::PartitionBy(_) | Operation::RemovePartitioning => partitioning = written,
+            Operation::AddColumn { .. } if !clause.begins_with_add(text) => listed.push(format!("ADD ({written})")),
+            _ => listed.push(written.to_owned()),
+        }
+    }
+    format!("{} {partitioning}", listed.join(", ")).trim().to_owned()
+}
+
+fn add_key(key: &Key, table: &Table) -> String {
+    let columns = key.parts.iter().filter_map(|part| table.column_by_id(part.column));
+    let columns: Vec<String> = columns.map(|column| quote_name(&column.name)).collect();
+    format!("ADD KEY {} ({})", quote_name(&key.name), columns.join(", "))
+}

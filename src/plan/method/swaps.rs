@@ -1,0 +1,282 @@
+//! Finds the statements that share one swap: several changes of one table, and tables whose key is dropped and added again.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use super::shadow_table::{AlterStep, ShadowTable, joins_alike};
+use crate::ddl::Reason;
+use crate::ddl::model::{ColumnId, Table};
+use crate::plan::method::decide::copied_beside;
+use crate::plan::{Analysis, Decision, Estimate, Method, Override, PlannedStatement, Situation};
+use crate::reason_code;
+
+/// The reason code of statements that are swapped together so that a foreign key stays in force.
+pub(crate) const CHANGED_TOGETHER: &str = "changed-together";
+/// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
+const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
+/// The same for a unique index.
+const UNIQUE_KEY_GAP: &str = "unique-key-gap";
+
+/// Gives neighbouring statements one swap where that is needed or cheaper, and changes their `decisions`. Returns the shadow tables
+/// of each swap, by the number of its first statement.
+pub(crate) fn join(
+    analyses: &[Analysis],
+    decisions: &mut [Decision],
+    situation: &Situation<'_>,
+) -> BTreeMap<usize, Vec<ShadowTable>> {
+    let (mut swaps, mut first) = (BTreeMap::new(), 0);
+    while first < analyses.len() {
+        let last = last_of_group(analyses, decisions, first, situation);
+        let has_gap = (first..=last).any(|at| gap(analyses, decisions, at).is_some());
+        let is_wanted = has_gap || decisions[first].method == Method::ShadowTable;
+        let together = is_wanted.then(|| shadow_tables(&analyses[first..=last], situation));
+        let alone = || {
+            (decisions[first].method == Method::ShadowTable).then(|| shadow_tables(&analyses[first..=first], situation))
+        };
+        let (members, tables) = match (together, alone()) {
+            (Some(Ok(tables)), _) => (first..=last, tables),
+            (_, Some(Ok(tables))) => (first..=first, tables),
+            (together, _) => {
+                let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
+                let why = together.and_then(Result::err).filter(|_| is_whole);
+                ask_about_gap(analyses, decisions, first, why, situation);
+                first += 1;
+                continue;
+            }
+        };
+        if members.start() != members.end() {
+            decisions[members.clone()].fill(shared(analyses, &members, has_gap));
+        }
+        swaps.insert(analyses[first].index, tables);
+        first = members.end() + 1;
+    }
+    swaps
+}
+
+/// Gives the first statement of each swap its shadow tables, and counts each table's size and time once.
+pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &mut [PlannedStatement]) {
+    let mut copies: Vec<usize> = Vec::new();
+    for statement in statements.iter_mut().filter(|statement| statement.method == Method::ShadowTable) {
+        match swaps.remove(&statement.index) {
+            Some(tables) => {
+                copies = tables.iter().map(|table| table.statement).collect();
+                statement.shadow_tables = tables;
+            }
+            // These checks are written for a table that the earlier statements have changed. The backfill meets the same rows.
+            None => statement.late_checks.clear(),
+        }
+        if !copies.contains(&statement.index) {
+            statement.estimate = Estimate { stall_seconds: Some(0.0), total_seconds: Some(0.0), ..Estimate::default() };
+        }
+    }
+}
+
+/// The shadow tables for these statements, or a sentence on why there are none.
+fn shadow_tables(analyses: &[Analysis], situation: &Situation<'_>) -> Result<Vec<ShadowTable>, String> {
+    let steps = analyses.iter().map(|analysis| match analysis.alter_step(situation) {
+        Some(step) => Ok((analysis.index, step?)),
+        None => Err(String::new()),
+    });
+    let mut tables = ShadowTable::of(&steps.collect::<Result<Vec<_>, String>>()?)?;
+    for shadow in &mut tables {
+        shadow.children = situation.sizes.get(&shadow.table).map(|facts| facts.referred_by.clone()).unwrap_or_default();
+    }
+    Ok(tables)
+}
+
+/// The place of the last statement that could share a swap with the one at `first`.
+fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, situation: &Situation<'_>) -> usize {
+    let step = |at: usize| -> Option<&AlterStep> { analyses.get(at)?.alter_step(situation)?.ok() };
+    // No SET or query may stand between the statements, because they all run in the session of the first.
+    let follows = |at: usize| {
+        let is_alike = || analyses[at].source.database == analyses[first].source.database;
+        step(at).is_some() && analyses[at].source.steps.is_empty() && is_alike()
+    };
+    let (mut at, mut last) = (first, first);
+    while at <= last && step(first).is_some() && matches!(situation.wanted, Override::Auto | Override::ShadowTable) {
+        let again = added_again(analyses, at).map(|gap| gap.again);
+        last = last.max(again.filter(|again| (at + 1..=*again).all(follows)).unwrap_or(0));
+        let has_table = |next: &AlterStep| (first..=last).filter_map(step).any(|member| member.table == next.table);
+        if at == last
+            && follows(at + 1)
+            && decisions[at + 1].method != Method::Toi
+            && step(at + 1).is_some_and(has_table)
+        {
+            last += 1;
+        }
+        at += 1;
+    }
+    last
+}
+
+/// A foreign key or unique index that one statement drops and a later one adds again.
+struct Gap<'a> {
+    name: &'a str,
+    is_foreign_key: bool,
+    /// The place of the statement that adds it again.
+    again: usize,
+}
+
+/// Of the keys that the statement at `at` drops, the one that is added again last.
+fn added_again(analyses: &[Analysis], at: usize) -> Option<Gap<'_>> {
+    let Analysis { before: Some(before), after: Some(after), effect, .. } = &analyses[at] else { return None };
+    let table = effect.tables.first()?;
+    let gap = |name, is_foreign_key, has_it: &dyn Fn(&Table) -> bool| {
+        let adds_it =
+            |later: &Analysis| later.effect.tables.first() == Some(table) && later.after.as_deref().is_some_and(has_it);
+        let later = (!has_it(after)).then(|| analyses[at + 1..].iter().position(adds_it))??;
+        Some(Gap { name, is_foreign_key, again: at + 1 + later })
+    };
+    let foreign = before.foreign_keys.iter().filter_map(|key| {
+        gap(&key.name, true, &|later| later.foreign_keys.iter().any(|other| joins_alike(table, key, other)))
+    });
+    let unique = before.keys.iter().filter(|key| key.kind.is_unique()).filter_map(|key| {
+        let columns: Vec<ColumnId> = key.parts.iter().map(|part| part.column).collect();
+        gap(&key.name, false, &|later| later.unique_keys_within(&columns).next().is_some())
+    });
+    foreign.chain(unique).max_by_key(|gap| gap.again)
+}
+
+/// Like [`added_again`], but only if a statement in between takes longer than it would in the plain client.
+fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<Gap<'a>> {
+    let is_stretched = |decision: &Decision| match decision.method {
+        Method::Toi => false,
+        Method::Rows => decision.reasons.iter().any(|reason| reason.code == reason_code::IN_CHUNKS),
+        _ => true,
+    };
+    added_again(analyses, at).filter(|gap| decisions[at + 1..gap.again].iter().any(is_stretched))
+}
+
+/// Refuses a statement that drops a key for the length of a roll, a copy or a backfill. `why` rules out a common swap.
+fn ask_about_gap(
+    analyses: &[Analysis],
+    decisions: &mut [Decision],
+    at: usize,
+    why: Option<String>,
+    situation: &Situation<'_>,
+) {
+    let Some(Gap { name, is_foreign_key, again }) = gap(analyses, decisions, at) else { return };
+    let (code, what, harm) = match is_foreign_key {
+        true => (FOREIGN_KEY_GAP, "foreign key", "orphans meanwhile, and deletes would not cascade"),
+        false => (UNIQUE_KEY_GAP, "unique index", "duplicates meanwhile"),
+    };
+    if situation.accepts(code) || decisions[at..=again].iter().any(|it| it.method == Method::Refuse) {
+        return;
+    }
+    let instead = match why.filter(|why| !why.is_empty()) {
+        Some(why) => format!("A shadow table will not do. {why}"),
+        None => "With only ALTER TABLE statements in between, the tables are swapped with the key in force.".to_owned(),
+    };
+    let text = format!(
+        "The {what} `{name}` would be off until statement {}. Clients could write {harm}. {instead} To run it as it is: \
+         --accept {code}.",
+        analyses[again].index
+    );
+    let refusal = Decision::new(Method::Refuse, vec![Reason::new(code, text)]);
+    decisions[at] = Decision { open: vec![code.to_owned()], ..refusal };
+}
+
+/// The decision for each statement of a common swap.
+fn shared(analyses: &[Analysis], members: &RangeInclusive<usize>, has_gap: bool) -> Decision {
+    let span = format!("Statements {} to {}", analyses[*members.start()].index, analyses[*members.end()].index);
+    let reason = match has_gap {
+        true => Reason::new(CHANGED_TOGETHER, format!("{span} take effect in one swap, so the key is never off.")),
+        false => Reason::new("one-copy", format!("{span} change the same table, and share one copy.")),
+    };
+    Decision::new(Method::ShadowTable, vec![reason, copied_beside()])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use crate::ddl::ServerProfile;
+    use crate::ddl::model::Catalog;
+    use crate::plan::analyze::texts::analyzed;
+    use crate::plan::facts::{TableFacts, TableName};
+    use crate::plan::{Method, Plan, Policy, Rolling, Situation, Strategy, build};
+
+    const SHOP: &str = "CREATE DATABASE d CHARACTER SET latin1; USE d;
+    CREATE TABLE p (id INT PRIMARY KEY, price FLOAT, name VARCHAR(20), KEY (price), KEY (name));
+    CREATE TABLE c (id INT PRIMARY KEY, p INT, KEY (p), CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
+    CREATE TABLE tree (id INT PRIMARY KEY, up INT, KEY (up), CONSTRAINT up FOREIGN KEY (up) REFERENCES tree (id) ON DELETE CASCADE);
+    CREATE TABLE u (id INT PRIMARY KEY, code INT, price FLOAT, UNIQUE KEY code (code), KEY (price));
+    CREATE TABLE heap (a INT NOT NULL, b FLOAT, KEY (a), KEY (b));";
+
+    const WIDEN: &str = "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE c MODIFY p BIGINT; ALTER TABLE p MODIFY id BIGINT; \
+                     ALTER TABLE c ADD CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
+
+    fn planned(sql: &str, forbid: &[Strategy]) -> Plan {
+        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+        let analyses = analyzed(sql, "d", &mut Catalog::from_dump(SHOP, profile.settings.clone()), &profile);
+        let large = TableFacts {
+            rows: Some(50_000_000),
+            data_bytes: Some(5_000_000_000),
+            index_bytes: Some(0),
+            ..TableFacts::default()
+        };
+        let sizes: BTreeMap<_, _> =
+            ["p", "c", "u", "tree", "heap"].map(|name| (TableName::new("d", name), large.clone())).into();
+        let policy = Policy { forbid: forbid.to_vec(), ..Policy::default() };
+        let situation = Situation::new("10.11.19", &policy, "galera_schema");
+        build(analyses, &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), ..situation })
+    }
+
+    /// The tables of each swap, in the order in which they are filled.
+    fn swaps(plan: &Plan) -> Vec<Vec<&str>> {
+        let all = plan.statements.iter().filter(|statement| !statement.shadow_tables.is_empty());
+        all.map(|statement| statement.shadow_tables.iter().map(|it| it.table.table.as_str()).collect()).collect()
+    }
+
+    #[test]
+    fn tables_joined_by_a_foreign_key_share_one_swap_and_the_parent_is_filled_first() {
+        let plan = planned(WIDEN, &[]);
+        assert_eq!(swaps(&plan), [["p", "c"]]);
+        assert_eq!(plan.passes.iter().map(|pass| pass.statements.clone()).collect::<Vec<_>>(), [[1, 2, 3, 4]]);
+    }
+
+    #[test]
+    fn changes_of_one_table_share_a_copy_unless_they_convert_a_value_twice() {
+        let first = "ALTER TABLE p MODIFY price DECIMAL(12,1)";
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY name ENUM('a')"), &[])), [["p"]]);
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY price VARCHAR(20)"), &[])), [["p"], ["p"]]);
+    }
+
+    #[test]
+    fn a_foreign_key_is_left_off_during_a_roll_only_with_consent() {
+        let interrupted = WIDEN.replace("ALTER TABLE p", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE p");
+        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["foreign-key-gap"]);
+    }
+
+    #[test]
+    fn a_unique_index_stays_in_force_or_the_plan_asks() {
+        let sql =
+            "ALTER TABLE u DROP KEY code; ALTER TABLE u MODIFY price DECIMAL(9,2); ALTER TABLE u ADD UNIQUE KEY (code)";
+        assert_eq!(planned(sql, &[]).passes.len(), 1);
+        let interrupted =
+            sql.replace("ALTER TABLE u MODIFY", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE u MODIFY");
+        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["unique-key-gap"]);
+    }
+
+    #[test]
+    fn forbidding_pt_osc_forbids_both_copies() {
+        for forbidden in [Strategy::PtOsc, Strategy::ShadowTable] {
+            let plan = planned("ALTER TABLE p MODIFY price DECIMAL(12,1)", &[forbidden]);
+            assert_eq!(plan.statements[0].method, Method::Refuse);
+        }
+    }
+
+    #[test]
+    fn what_a_shadow_table_cannot_do_is_refused_with_its_reason() {
+        for (sql, why) in [
+            ("ALTER TABLE heap MODIFY b DECIMAL(9,2)", "No unique key"),
+            ("ALTER TABLE c DROP FOREIGN KEY c_p, MODIFY p VARCHAR(9)", "only one of the two tables"),
+            ("ALTER TABLE p MODIFY price DECIMAL(9,2), RENAME TO q", "renames the table"),
+            ("ALTER TABLE p MODIFY price BIT(9)", "Only ALTER TABLE itself"),
+        ] {
+            let statement = &planned(sql, &[]).statements[0];
+            assert_eq!(statement.method, Method::Refuse, "{sql}");
+            assert!(statement.why().contains(why), "{sql}: {}", statement.why());
+        }
+    }
+}

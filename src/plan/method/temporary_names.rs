@@ -1,0 +1,8 @@
+//! What the names of a run's temporary triggers and tables begin with.
+
+/// The name prefix of the run's own triggers, which do not count as part of the user's schema.
+pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
+/// What the name of a shadow table begins with, before the swap.
+pub(crate) const SHADOW_TABLE_PREFIX: &str = "galera_schema_shadow_";
+/// What the name of the original table begins with, from the swap until it is dropped.
+pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";

@@ -1,0 +1,180 @@
+//! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
+
+mod shop;
+mod tripwire;
+
+use libtest_mimic::Trial;
+
+use self::shop::{Shop, WIDEN};
+use self::tripwire::{End, NewSteps, Tripwire};
+use crate::running::assert_equal;
+use crate::support::{database, schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("shadow_table::a_family_is_swapped_under_writes", a_family_is_swapped_under_writes),
+        trial("shadow_table::resumed_after_a_kill_at_every_step", resumed_after_a_kill_at_every_step),
+        trial("shadow_table::aborted_after_a_kill_at_every_step", aborted_after_a_kill_at_every_step),
+        trial("shadow_table::nothing_is_cut_and_no_id_comes_twice", nothing_is_cut_and_no_id_comes_twice),
+        trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
+        trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
+    ]
+}
+
+fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
+    ["apply", "--method", "shadow-table", "--database", database, "-e", sql]
+}
+
+fn is_swap(sql: &str) -> bool {
+    sql.starts_with("RENAME TABLE") && sql.contains("galera_schema_old_")
+}
+
+/// The run is also killed with everything prepared for the swap and then aborted, and killed at the swap and then resumed.
+async fn a_family_is_swapped_under_writes() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_family").await);
+    let last_before_swap = |sql: &str| sql.starts_with("ALTER TABLE `st_family`.`item` DROP FOREIGN KEY");
+    let end = wire.run(&apply("st_family", WIDEN), move |step| last_before_swap(&step.sql)).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    shop.serve_a_round().await;
+    wire.finish(&["abort"]).await;
+    let end = wire.run(&apply("st_family", WIDEN), |step| is_swap(&step.sql)).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    shop.serve_a_round().await;
+    wire.finish(&["resume"]).await;
+    shop.close(WIDEN).await;
+    Ok(())
+}
+
+async fn resumed_after_a_kill_at_every_step() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_resume").await);
+    let steps = NewSteps::default();
+    let mut end = wire.run(&apply("st_resume", WIDEN), steps.choice()).await;
+    while let End::Killed(step) = &end {
+        eprintln!("killed at node {}: {:.150}", step.node, step.sql);
+        shop.serve_a_round().await;
+        end = wire.run(&["resume"], steps.choice()).await;
+    }
+    assert!(matches!(end, End::Exit(0)) && steps.count() > 60, "{end:?} after {} kills", steps.count());
+    shop.close(WIDEN).await;
+    Ok(())
+}
+
+async fn aborted_after_a_kill_at_every_step() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_abort").await);
+    let (steps, before) = (NewSteps::default(), assert_equal(&sandbox, "st_abort.orders").await);
+    loop {
+        let mut is_new = steps.choice();
+        let end = wire.run(&apply("st_abort", WIDEN), move |step| is_new(step) || is_swap(&step.sql)).await;
+        let End::Killed(step) = end else { panic!("{end:?}") };
+        eprintln!("killed at node {}: {:.150}", step.node, step.sql);
+        if is_swap(&step.sql) {
+            break;
+        }
+        wire.finish(&["abort"]).await;
+        assert_eq!(assert_equal(&sandbox, "st_abort.orders").await, before);
+    }
+    assert!(steps.count() > 30, "{} kills", steps.count());
+    wire.finish(&["resume"]).await;
+    shop.close(WIDEN).await;
+    Ok(())
+}
+
+async fn nothing_is_cut_and_no_id_comes_twice() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "st_cut").await;
+    let node = &sandbox.nodes()[0];
+    let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, word VARCHAR(20), code INT); \
+                  INSERT INTO t VALUES (1, 'a', 1), (2, 'b', 2), (9000, 'c', 3); DELETE FROM t WHERE id = 9000";
+    node.execute_in("st_cut", tables).await.unwrap();
+    let wire = Tripwire::before(&sandbox).await;
+    let narrow = apply("st_cut", "ALTER TABLE t MODIFY word VARCHAR(3), ADD UNIQUE KEY (code)");
+    let end = wire.run(&narrow, |step| step.sql.starts_with("ANALYZE")).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    for (sql, error) in [
+        ("INSERT INTO t VALUES (3, 'too long', 3)", "1406"),
+        ("INSERT IGNORE INTO t VALUES (3, 'too long', 3)", "1406"),
+        ("SET sql_mode = ''; UPDATE IGNORE t SET word = 'too long'", "1406"),
+        ("INSERT INTO t VALUES (3, 'c', 1)", "1062"),
+        ("UPDATE IGNORE t SET code = 1", "1062"),
+    ] {
+        let refused = sandbox.nodes()[1].execute_in("st_cut", sql).await.expect_err(sql).to_string();
+        assert!(refused.contains(error), "{sql}: {refused}");
+    }
+    wire.finish(&["resume"]).await;
+    for node in sandbox.nodes() {
+        node.execute_in("st_cut", "SET wsrep_sync_wait = 7; INSERT INTO t (word) VALUES ('new')").await.unwrap();
+    }
+    let rows = "SELECT GROUP_CONCAT(IF(id > 9000, 'later', id), word ORDER BY id) FROM st_cut.t";
+    let rows = sandbox.nodes()[2].value(rows).await.unwrap();
+    assert_eq!(rows.as_deref(), Some("1a,2b,laternew,laternew,laternew"));
+    schema(&sandbox, &["verify", "--rows", "--database", "st_cut"]).expect_code(0);
+    Ok(())
+}
+
+/// The rows are deleted when the shadow table is full and has no foreign key yet.
+async fn cascades_within_a_table_whose_key_changes() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    for (action, left) in [("CASCADE", "1:-,5:1"), ("SET NULL", "1:-,3:-,4:3,5:1")] {
+        database(&sandbox, "st_tree").await;
+        let key = format!("CONSTRAINT up FOREIGN KEY (up) REFERENCES t (id) ON DELETE {action}");
+        let table = format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, up INT, {key}); INSERT INTO t VALUES (1, NULL), (2, 1), (3, 2), (4, 3), (5, 1)"
+        );
+        node.execute_in("st_tree", &table).await.unwrap();
+        let widen = format!(
+            "ALTER TABLE t DROP FOREIGN KEY up; ALTER TABLE t MODIFY id BIGINT, MODIFY up BIGINT; ALTER TABLE t ADD {key}"
+        );
+        let end = wire.hold_back(&apply("st_tree", &widen), |step| step.sql.contains("ADD CONSTRAINT")).await;
+        assert!(matches!(end, End::Killed(_)), "{end:?}");
+        node.execute_in("st_tree", "DELETE FROM t WHERE id = 2").await.unwrap();
+        wire.finish(&["resume"]).await;
+        let defined = assert_equal(&sandbox, "st_tree.t").await;
+        assert!(defined.contains("up bigint") && defined.contains("CONSTRAINT `up` FOREIGN KEY"), "{defined}");
+        let rows =
+            node.value("SELECT GROUP_CONCAT(id, ':', IFNULL(up, '-') ORDER BY id) FROM st_tree.t").await.unwrap();
+        assert_eq!(rows.as_deref(), Some(left));
+    }
+    Ok(())
+}
+
+async fn the_advised_migration_widens_a_family() -> Result<(), String> {
+    let sandbox = shared().await;
+    let tables = "CREATE TABLE p (id SMALLINT AUTO_INCREMENT PRIMARY KEY); INSERT INTO p VALUES (30000); \
+        CREATE TABLE c (p SMALLINT PRIMARY KEY COMMENT 'kept', FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE); \
+        CREATE TABLE g (id INT PRIMARY KEY, c SMALLINT, FOREIGN KEY (c) REFERENCES c (p)); \
+        INSERT INTO c VALUES (30000); INSERT INTO g VALUES (1, 30000)";
+    let json = |arguments: &[&str]| -> serde_json::Value {
+        serde_json::from_str(&schema(&sandbox, &[arguments, &["--format", "json"]].concat()).stdout).unwrap()
+    };
+    for refused in [Some("ALTER TABLE p MODIFY id BIGINT AUTO_INCREMENT"), Some("ALTER TABLE g MODIFY c BIGINT"), None]
+    {
+        database(&sandbox, "st_advice").await;
+        sandbox.nodes()[0].execute_in("st_advice", tables).await.unwrap();
+        let migration = match refused {
+            Some(sql) => {
+                let plan = json(&["plan", "--database", "st_advice", "-e", sql]);
+                let advice =
+                    plan["statements"][0]["alternatives"][0]["text"].as_str().unwrap_or_else(|| panic!("{plan}"));
+                advice.split_once(": ").unwrap().1.to_owned()
+            }
+            None => {
+                let scarce = &json(&["status"])["scarce_ids"][0];
+                assert!((900..=922).contains(&scarce["rows_left"].as_u64().unwrap()), "{scarce}");
+                scarce["migration"].as_str().unwrap().to_owned()
+            }
+        };
+        schema(&sandbox, &[&apply("st_advice", &migration)[..], &["--yes"]].concat()).expect_code(0);
+        for (table, kept) in
+            [("p", "AUTO_INCREMENT"), ("c", "COMMENT 'kept'"), ("c", "ON DELETE CASCADE"), ("g", "g_ibfk_1")]
+        {
+            let defined = assert_equal(&sandbox, &format!("st_advice.{table}")).await;
+            assert!(defined.contains(kept) && !defined.contains("smallint"), "{migration}\n{defined}");
+        }
+    }
+    assert_eq!(json(&["status"])["scarce_ids"], serde_json::json!([]));
+    Ok(())
+}
