@@ -26,7 +26,7 @@ pub struct Divisible {
     pub shown: Option<String>,
     /// The columns that the statement sets. Setting a key column would move rows from one chunk to another.
     pub sets: Vec<String>,
-    /// IGNORE or REPLACE: which of two rows with one key stays depends on the order in which they are read.
+    /// IGNORE, REPLACE or ON DUPLICATE KEY UPDATE: which of two rows with one key stays depends on the order in which they are read.
     pub in_order: bool,
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn listed(
     if outside.is_break() {
         return Err("it calls a function that is not built in, or whose value depends on the rows before");
     }
-    let in_order = tokens.iter().take(3).any(|token| token.is_any(sql, &["IGNORE", "REPLACE"]));
+    let in_order = divisible.in_order || tokens.iter().take(3).any(|token| token.is_any(sql, &["IGNORE", "REPLACE"]));
     Ok(Divisible { in_order, ..divisible })
 }
 
@@ -98,7 +98,7 @@ fn looks_at_its_row(function: &ast::Function, inserts: bool) -> bool {
         "rand" => function.args.to_string() == "()",
         "last_insert_id" => function.args.to_string() == "()" && !inserts,
         "found_rows" | "lastval" | "setval" => false,
-        "default" | "row" => true,
+        "default" | "row" | "value" | "values" => true,
         // Aggregates of the outer query were rejected earlier, so this one is in a subquery.
         name => [Function::OneValue, Function::Volatile, Function::Aggregate].iter().any(|kind| kind.has(name)),
     }
@@ -124,10 +124,11 @@ pub(crate) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDiv
     let Some(source) = insert.source.as_deref().filter(|source| !matches!(*source.body, SetExpr::Values(_))) else {
         return Err(LISTS);
     };
-    if insert.returning.is_some() || insert.on.is_some() {
-        return Err("it has RETURNING or ON DUPLICATE KEY UPDATE");
+    if insert.returning.is_some() {
+        return Err(ENDS);
     }
-    first_table(source).filter(|_| each).map(|by| by.divides(Vec::new())).ok_or(GROUPS)
+    let by = first_table(source).filter(|_| each).ok_or(GROUPS)?;
+    Ok(Divisible { in_order: insert.on.is_some(), ..by.divides(Vec::new()) })
 }
 
 /// The tables that an UPDATE changes, and how to chunk it.

@@ -201,10 +201,12 @@ pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
 /// The byte range of the outermost WHERE condition; without one, an empty range at the end of the statement.
 pub(crate) fn condition_place(sql: &str, dialect: Dialect) -> (usize, usize) {
     let tokens = tokens(sql, dialect);
+    let upsert = Cursor::new(sql, dialect, &tokens).find_phrase(&["ON", "DUPLICATE", "KEY"]);
+    let tokens = &tokens[..upsert.unwrap_or(tokens.len())];
     // The text can end in `;` when the file uses another DELIMITER.
     let last = tokens.iter().rev().find(|token| !token.is_punct(b';'));
     let end = last.map_or(sql.len(), |token| token.span.end as usize);
-    match find_outside(&tokens, |token| token.is_word(sql, "WHERE")) {
+    match find_outside(tokens, |token| token.is_word(sql, "WHERE")) {
         Some(at) => (tokens[at].span.end as usize, end),
         None => (end, end),
     }

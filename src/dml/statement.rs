@@ -323,6 +323,8 @@ mod tests {
             ("INSERT INTO t (a) SELECT a FROM t", None),
             ("INSERT INTO t (a) VALUES (1), (2)", None),
             ("REPLACE INTO t (a) SELECT a FROM u", Some("u")),
+            ("INSERT INTO t (a, b) SELECT a, b FROM u ON DUPLICATE KEY UPDATE b = VALUES(b)", Some("u")),
+            ("INSERT INTO t (a) SELECT a FROM u ON DUPLICATE KEY UPDATE b = (SELECT 1 FROM t AS o LIMIT 1)", None),
             ("INSERT INTO archive.t SELECT * FROM t", Some("t")),
             ("INSERT INTO shop.t SELECT * FROM T", None),
             ("UPDATE t SET n = n - (SELECT MIN(n) FROM shop.t AS o)", None),

@@ -40,7 +40,7 @@ pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_
 pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
 pub(crate) use backfill::DELETES_ROWS;
 pub use backfill::WantedWatch;
-pub(crate) use backfill::{LOCK_RELEASED, OWN_SESSION, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
+pub(crate) use backfill::{LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
@@ -61,7 +61,7 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, shell_word, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
 pub use method::shadow_table::{AlterStep, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
-pub(crate) use method::temporary_names::{GUARD_PREFIX, OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
+pub(crate) use method::temporary_names::{GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX};
 pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;

@@ -115,7 +115,7 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer
         return None;
     }
     match write_watch::catch_up(cx, false).await {
-        None if write_watch::has_last_moment(cx) => None,
+        None if write_watch::has_last_moment(cx) || write_watch::ends_in_swap(cx) => None,
         None => preflight::late_checks(cx).await,
         failed => failed,
     }

@@ -68,7 +68,9 @@ pub(crate) fn divided(
 ) -> Result<Chunks, String> {
     let (written, table) = &change.divisible.as_ref().map_err(ToString::to_string)?.by;
     if change.reads_its_own(database) {
-        return Err("it reads the table that it changes".to_owned());
+        return Err("it reads the table that it changes. Copy what it reads from there into a new table first (CREATE TABLE .. LIKE, \
+                    INSERT .. SELECT), and read that one. Or, to add the rows that a table lacks, write INSERT IGNORE .. SELECT"
+            .to_owned());
     }
     let known = |(written, table): &Name| {
         let database = written.as_deref().or(database)?;

@@ -10,7 +10,8 @@ use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
-    Analysis, GUARD_PREFIX, GuardObject, Method, PlannedStatement, Replay, Situation, Strategy, Watch, seconds,
+    Analysis, GUARD_PREFIX, GuardObject, Method, OWN_SESSION, PlannedStatement, Replay, Situation, Strategy, Watch,
+    seconds,
 };
 use crate::reason_code::IN_CHUNKS;
 use crate::sql::quote_name;
@@ -21,8 +22,6 @@ const COPIED_MEANWHILE: &str = "copied-meanwhile";
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
 /// The code of the reason that says which client writes fail, and for how long.
 pub(crate) const WRITES_FENCED: &str = "writes-fenced";
-/// A user variable that marks the migration's own sessions. The triggers ignore their writes.
-pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS: &str = "written_key";
 
@@ -74,19 +73,19 @@ impl WantedWatch {
         situation: &Situation<'_>,
     ) -> Outcome {
         let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
+        // A table copy leaves clients as much time to write as a large backfill does.
+        let copies = within.iter().any(|one| matches!(one.method, Method::ShadowTable | Method::PtOsc));
         let long = within.iter().any(is_large);
         if self.is_needless(within) {
             return Outcome::Unwatched(None);
         }
         if let Some(why) = self.objection(within, situation) {
-            // A table copy leaves clients as much time to write as a large backfill does.
-            let copies = within.iter().any(|one| matches!(one.method, Method::ShadowTable | Method::PtOsc));
             return self.without_triggers(long || copies, &why, situation);
         }
         // A replay would run the triggers of the table once more.
         let has_triggers =
             new_trigger || situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
-        let prefers_fence = has_triggers && !long && !matches!(self.purpose, Purpose::NotNull { .. });
+        let prefers_fence = has_triggers && !long && !copies && !matches!(self.purpose, Purpose::NotNull { .. });
         let replay = self.replay.as_ref().filter(|_| !prefers_fence);
         let reason = match (&self.purpose, replay) {
             (_, Some(_)) => self.replayed(),
@@ -127,6 +126,11 @@ impl WantedWatch {
         if let Some(reason) = situation.no_triggers.get(&self.table) {
             return Some(reason.text.clone());
         }
+        // A replay can end with the swap of a shadow table, which mirrors it. A fence would last as long as the copy.
+        let last_swap = within.iter().rposition(|one| !one.shadow_tables.is_empty());
+        let ends_in_it =
+            |at: &usize| self.replay.is_some() && within[*at..].iter().all(|one| one.method == Method::ShadowTable);
+        let within = &within[..last_swap.filter(ends_in_it).unwrap_or(within.len())];
         let of_it = within.iter().filter(|one| one.rows.is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
             let what = match one.method {

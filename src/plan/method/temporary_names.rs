@@ -1,4 +1,4 @@
-//! What the names of a run's temporary triggers and tables begin with.
+//! The names of a run's temporary triggers, tables and variables.
 
 /// The name prefix of the run's own triggers, which do not count as part of the user's schema.
 pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
@@ -6,3 +6,5 @@ pub(crate) const GUARD_PREFIX: &str = "galera_schema_guard_";
 pub(crate) const SHADOW_TABLE_PREFIX: &str = "galera_schema_shadow_";
 /// What the name of the original table begins with, from the swap until it is dropped.
 pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";
+/// A user variable that marks the migration's own sessions, so that the run's triggers can tell their writes from those of clients.
+pub(crate) const OWN_SESSION: &str = "@galera_schema_run";

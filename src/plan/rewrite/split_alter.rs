@@ -1,5 +1,6 @@
 //! Splits an ALTER TABLE for which the policy has no method into statements that each have one.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::deterministic::ends_alike;
@@ -38,6 +39,11 @@ impl Analyzer<'_> {
             Some(texts) => replacements.insert(written, texts.clone()).as_ref() != Some(texts),
             None => replacements.remove(&written).is_some(),
         };
+        let as_written = LazyCell::new(|| build(whole.statements.clone(), situation).statements);
+        let is_one_copy = |written: usize| {
+            let mut all = whole.statements.iter().zip(as_written.iter());
+            all.any(|(analysis, planned)| analysis.part_of.written == written && planned.method == Method::ShadowTable)
+        };
         for _ in 0..ROUNDS {
             let mut after = fresh.clone();
             let parts = self.analyze(&mut after, &replacements)?;
@@ -46,8 +52,9 @@ impl Analyzer<'_> {
             // Go backwards, so that splicing in new parts does not shift the positions of earlier ones.
             for (analysis, planned) in parts.statements.iter().zip(&plan.statements).rev() {
                 let PartOf { written, number, .. } = analysis.part_of;
-                // The parts are worth it only if none needs a copy of the table: one copy can run the whole statement.
-                let is_copied = planned.method == Method::ShadowTable && !is_changed_together(planned);
+                // Parts of which one needs a copy of the table are not worth it where one copy can run the whole statement.
+                let is_copied =
+                    planned.method == Method::ShadowTable && !is_changed_together(planned) && is_one_copy(written);
                 if planned.method != Method::Refuse && !is_copied
                     || analysis.role != StatementRole::Change
                     || given_up.contains(&written)

@@ -137,7 +137,8 @@ impl Recipe {
 
     pub fn case(&self) -> Case {
         let mut settings = vec![("expect".to_owned(), "run or refusal".to_owned())];
-        settings.extend(self.method.policy.iter().map(|line| ("policy".into(), (*line).into())));
+        let policy = if self.is_forced { &[TINY] } else { self.method.policy };
+        settings.extend(policy.iter().map(|line| ("policy".into(), (*line).into())));
         let own = self.shapes.iter().flat_map(|shape| &shape.lines);
         for setting in own.filter(|(key, _)| is_setting(key) && (self.clients || !key.starts_with("client "))) {
             if !settings.contains(setting) {

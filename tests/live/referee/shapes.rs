@@ -93,7 +93,8 @@ impl Shape {
     }
 
     pub fn alters_a_table(&self) -> bool {
-        self.all("alter").next().is_some() || self.all("sql").any(|sql| sql.contains("ALTER TABLE"))
+        self.all("alter").next().is_some()
+            || self.all("sql").any(|sql| sql.contains("ALTER TABLE") || sql.contains(" INDEX "))
     }
 
     pub fn stands_beside(&self, other: &Self) -> bool {

@@ -140,7 +140,10 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
         let text = String::from_utf8_lossy(&buffer[..count]);
         let start =
             STEPS.iter().filter_map(|start| text.find(start)).min().filter(|at| !text[..*at].ends_with("SHOW "));
-        let step = start.map(|at| Step { node, sql: text[at..].to_owned() });
+        // The plan tries its statements in scratch databases, before there is a run.
+        let is_of_run =
+            !text.contains("galera_schema_twin_") && ["`st_", "TRIGGER", "handover"].iter().any(|it| text.contains(it));
+        let step = start.filter(|_| is_of_run).map(|at| Step { node, sql: text[at..].to_owned() });
         let step = step.filter(|step| lock(&wire.choice).take_if(|choice| choice(step)).is_some());
         if step.is_some() {
             *lock(&wire.tripped_by) = step;

@@ -78,6 +78,11 @@ pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
     cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && ends_here(cx)
 }
 
+/// Whether the pass has a shadow table whose driver replays client writes, and runs the row checks after that.
+pub(crate) fn ends_in_swap(cx: &Context<'_>) -> bool {
+    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::ShadowTable) && ends_here(cx)
+}
+
 /// Whether a watch that records writes ends with the present pass.
 pub(crate) fn ends_here(cx: &Context<'_>) -> bool {
     !ending(cx).is_empty()

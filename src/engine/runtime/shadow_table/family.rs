@@ -9,13 +9,13 @@ use crate::ddl::model::{Column, ColumnType, Table, same_name};
 use crate::ddl::{Reason, column_definition};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Link, Method, Plan};
-use crate::server_error;
 
 /// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
 pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan, analyses: &[Analysis]) {
-    let errors = [server_error::FK_COLUMN_CANNOT_CHANGE, server_error::FK_COLUMN_CANNOT_CHANGE_CHILD];
     for (planned, analysis) in plan.statements.iter_mut().zip(analyses) {
-        let is_tied = errors.iter().any(|code| planned.why().contains(&format!("error {code}")));
+        // Errors 1832 and 1833, as the server or the rules word them.
+        let is_tied =
+            ["used in a foreign key", "cannot get another type"].iter().any(|words| planned.why().contains(words));
         let (Method::Refuse, true, Some(table)) = (planned.method, is_tied, planned.table()) else { continue };
         let Some(changes) = analysis.before.as_deref().zip(analysis.after.as_deref()).and_then(new_types) else {
             continue;

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::ddl::rewrite::safe_conversions::is_name;
-use crate::plan::ShadowTable;
 use crate::plan::facts::TableName;
+use crate::plan::{GUARD_PREFIX, ShadowTable};
 use crate::sql::{Dialect, Token, tokens};
 
 /// One of the application's triggers. Its text is read from the servers when it is needed, and never saved: it may hold a secret.
@@ -35,7 +35,8 @@ pub(super) async fn own(
     let (mut found, database) = (Vec::new(), &table.table.database);
     for (trigger, definer) in listed(session, &table.table).await? {
         let name = &trigger.name;
-        if name.contains(&table.tag) {
+        // The triggers of a watch end with the swap.
+        if name.contains(&table.tag) || name.starts_with(GUARD_PREFIX) {
             continue;
         }
         if Source::read(session, database, name).await?.is_none() {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{TableChange, short_digest};
-use crate::ddl::ast::ReferentialAction;
-use crate::ddl::model::{ForeignKey, Table, same_name};
+use crate::ddl::ast::{KeyType, ReferentialAction};
+use crate::ddl::model::{ColumnId, ForeignKey, Key, Table, same_name};
 use crate::plan::Values;
 use crate::plan::facts::TableName;
 use crate::sql::quote_name;
@@ -32,6 +32,8 @@ pub enum KeyStage {
     Swap = 2,
     /// On the original table, from just before the swap.
     Retired = 3,
+    /// On the original table, from the start of the mirror.
+    Early = 4,
 }
 
 /// A foreign key of a table that is swapped.
@@ -143,22 +145,55 @@ pub(super) fn restricting(table: &TableName, Values { before, after }: Values<'_
     before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
 }
 
+/// Whether a key changes rows of its table that the `other` table neither changes alike nor protects.
+fn cascades_alone(table: &TableName, key: &ForeignKey, other: &Table) -> bool {
+    let agrees = |it: &ForeignKey| {
+        cascades(key).into_iter().zip(cascades(it)).all(|(one, other)| one.zip(other).is_none_or(|(a, b)| a == b))
+    };
+    key.cascades() && !other.foreign_keys.iter().any(|it| joins_alike(table, key, it) && agrees(it))
+}
+
+/// The new foreign keys that cascade. The original table gets them too, from the start, so that both tables change alike.
+pub(super) fn early(
+    table: &TableName,
+    Values { before, after }: Values<'_>,
+    together: &[&TableName],
+) -> Result<Vec<Link>, String> {
+    let is_kept = |id: &ColumnId| {
+        before.column_by_id(*id).zip(after.column_by_id(*id)).is_some_and(|(old, new)| old.data_type == new.data_type)
+    };
+    let link = |key: &ForeignKey| {
+        let leads = |index: &Key| {
+            let whole = index.parts.iter().take_while(|part| part.prefix.is_none()).map(|part| part.column);
+            index.kind != KeyType::Fulltext
+                && !index.long_hash
+                && whole.take(key.columns.len()).eq(key.columns.iter().copied())
+        };
+        let fits = key.columns.iter().all(is_kept) && before.keys.iter().any(leads);
+        match fits && !together.contains(&&parent_of(table, key)) {
+            true => Ok(Link::of(table, before, key).during(KeyStage::Early)),
+            false => Err(format!(
+                "The foreign key `{}` would cascade in only one of the two tables. Add its columns and an index on them in a \
+                 migration of their own.",
+                key.name
+            )),
+        }
+    };
+    after.foreign_keys.iter().filter(|key| cascades_alone(table, key, before)).map(link).collect()
+}
+
 /// The foreign keys of a table's shadow. `together` are all tables of the swap.
 pub(super) fn of_shadow(
     table: &TableName,
     Values { before, after }: Values<'_>,
     together: &[&TableName],
 ) -> Result<Vec<ShadowLink>, String> {
-    let is_in = |key: &ForeignKey, other: &Table| {
-        other.foreign_keys.iter().any(|it| joins_alike(table, key, it) && cascades(key) == cascades(it))
-    };
-    for (one, other) in [(before, after), (after, before)] {
-        if let Some(key) = one.foreign_keys.iter().find(|key| key.cascades() && !is_in(key, other)) {
-            return Err(format!(
-                "The foreign key `{}` would cascade in only one of the two tables. Change it in a migration of its own.",
-                key.name
-            ));
-        }
+    let is_in = |key: &ForeignKey, other: &Table| other.foreign_keys.iter().any(|it| joins_alike(table, key, it));
+    if let Some(key) = before.foreign_keys.iter().find(|key| cascades_alone(table, key, after)) {
+        return Err(format!(
+            "The foreign key `{}` would cascade in only one of the two tables. Drop it in a migration of its own.",
+            key.name
+        ));
     }
     let is_unchanged = |name: &String| {
         let old = after.column(name).and_then(|new| Some((before.column_by_id(new.id)?, new)));

@@ -37,6 +37,9 @@ pub struct ShadowTable {
     /// The foreign keys of the original table that forbid deletes of a parent, and that the shadow table has too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restricting: Vec<Link>,
+    /// The new foreign keys that cascade, as the original table has them during the backfill.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub early: Vec<Link>,
     /// The old and the new name of each renamed column.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<(String, String)>,
@@ -142,6 +145,7 @@ impl<'s> TableChange<'s> {
             shape: shape(after),
             foreign_keys: foreign_keys::of_shadow(self.table, self.values, together)?,
             restricting: foreign_keys::restricting(self.table, self.values),
+            early: foreign_keys::early(self.table, self.values, together)?,
             renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             children: Vec::new(),
             keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))

@@ -9,7 +9,7 @@ use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, K
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text};
 use crate::dml::{Chunks, KeyColumn, key_kind};
 use crate::plan::facts::TableName;
-use crate::plan::{GUARD_PREFIX, LateCheck, Values};
+use crate::plan::{GUARD_PREFIX, LateCheck, OWN_SESSION, Values};
 use crate::sql::quote_name;
 
 /// The alias of the original table in the backfill.
@@ -66,7 +66,7 @@ impl RowCopy {
                  time_zone = {zone}, foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 1, \
                  optimizer_switch = 'exists_to_in=off'"
             ),
-            mirrors: sql.mirrors(tag, values.depend_on_zone().then_some(zone)),
+            mirrors: sql.mirrors(tag, &sql.is_untouched(table, values.before), values.depend_on_zone().then_some(zone)),
             parts: Chunks {
                 table: table.clone(),
                 shown: Some(SOURCE.to_owned()),
@@ -235,8 +235,25 @@ impl RowSql<'_> {
         equal.collect::<Vec<_>>().join(" AND ")
     }
 
+    /// The condition that an UPDATE has left the row as it was. The server fires the trigger also then, with values in NEW that it
+    /// has not stored: those that UPDATE IGNORE has skipped, and the ON UPDATE time of a row in which nothing else changes.
+    fn is_untouched(&self, name: &TableName, table: &Table) -> String {
+        let by_key = self.key.columns.iter().map(|(old, _)| format!("{SOURCE}.{0} = OLD.{0}", quote_name(&old.name)));
+        let unchanged = table.columns.iter().filter(|column| column.generated.is_none()).map(|column| {
+            let name = quote_name(&column.name);
+            // A collation takes different texts for equal.
+            match is_text(&column.data_type.base) || matches!(column.data_type.base, BaseType::Enum | BaseType::Set) {
+                true => format!("CAST({SOURCE}.{name} AS BINARY) <=> CAST(OLD.{name} AS BINARY)"),
+                false => format!("{SOURCE}.{name} <=> OLD.{name}"),
+            }
+        });
+        let (table, index) = (name.quoted(), quote_name(&self.key.index.name));
+        let all = by_key.chain(unchanged).collect::<Vec<_>>().join(" AND ");
+        format!("EXISTS (SELECT 1 FROM {table} AS {SOURCE} USE INDEX ({index}) WHERE {all} LOCK IN SHARE MODE)")
+    }
+
     /// The triggers. With `zone`, they convert in that time zone and not in the client's.
-    fn mirrors(&self, tag: &str, zone: Option<&str>) -> Vec<Mirror> {
+    fn mirrors(&self, tag: &str, is_untouched: &str, zone: Option<&str>) -> Vec<Mirror> {
         let insert = |verb: &str, row: &str| format!("{} VALUES ({})", self.insert(verb), self.values(row).join(", "));
         let assignments = self.targets.iter().filter_map(|target| match target {
             Target::Copied { old, new } => Some(format!("{} = {}", quote_name(&new.name), converted(old, new, "NEW"))),
@@ -250,20 +267,21 @@ impl RowSql<'_> {
         // What IGNORE lets pass here is overwritten or deleted by the next statement, which is strict.
         let old_row = insert("INSERT IGNORE", "OLD");
         let in_zone = zone.map_or_else(String::new, |zone| format!("SET STATEMENT time_zone = {zone} FOR "));
-        let mirror = |event: &str, statements: &[&str]| {
-            let statements: String = statements.iter().map(|sql| format!(" {in_zone}{sql};")).collect();
+        let mirror = |event: &str, body: String| Mirror {
+            trigger: format!("{GUARD_PREFIX}m{tag}_{}", event.to_ascii_lowercase()),
+            event: event.to_owned(),
             // Without its shadow table (error 1146) a trigger does nothing, so one statement starts or ends all mirrors at once.
-            let body = format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END;{statements} END");
-            Mirror {
-                trigger: format!("{GUARD_PREFIX}m{tag}_{}", event.to_ascii_lowercase()),
-                event: event.to_owned(),
-                body,
-            }
+            body: format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END; {body} END"),
         };
+        // The replay of a backfill sets its columns to NULL (error 1048), and fills them again in the same transaction.
+        let replay = format!("DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF;");
         vec![
-            mirror("INSERT", &[&insert("INSERT", "NEW")]),
-            mirror("UPDATE", &[&old_row, &update]),
-            mirror("DELETE", &[&old_row, &delete]),
+            mirror("INSERT", format!("{in_zone}{};", insert("INSERT", "NEW"))),
+            mirror(
+                "UPDATE",
+                format!("{replay} IF NOT {is_untouched} THEN {in_zone}{old_row}; {in_zone}{update}; END IF;"),
+            ),
+            mirror("DELETE", format!("{in_zone}{old_row}; {in_zone}{delete};")),
         ]
     }
 }

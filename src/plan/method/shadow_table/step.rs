@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::ddl::ServerProfile;
 use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
+use crate::ddl::{ServerProfile, key_definition};
 use crate::plan::facts::TableName;
 use crate::plan::method::pt_osc::{Values, session_objections, time_zone};
 use crate::sql::quote_name;
@@ -24,7 +24,7 @@ pub struct AlterStep {
 }
 
 impl AlterStep {
-    /// `None` for anything but an ALTER TABLE of a known table. The error is a sentence on why no shadow table can run it.
+    /// `None` for anything but an ALTER TABLE, CREATE INDEX or DROP INDEX on a known table. The error is a sentence on why no shadow table can run it.
     pub(crate) fn of(
         statement: &Statement,
         text: &str,
@@ -32,12 +32,16 @@ impl AlterStep {
         applied: &Applied,
         profile: &ServerProfile,
     ) -> Option<Result<Self, String>> {
-        let Body::AlterTable(alter) = &statement.body else { return None };
+        let alter = match &statement.body {
+            Body::AlterTable(alter) => Some(alter),
+            Body::CreateIndex(_) | Body::DropIndex(_) => None,
+            _ => return None,
+        };
         let (before, after) = applied.before.clone().zip(applied.after.clone())?;
         let table = TableName::new(before.database.as_ref()?, &before.name);
         let objection = against_tables(&before, &after)
-            .or_else(|| alter.ignore.then_some("IGNORE drops rows that violate a key."))
-            .or_else(|| alter.operations().find_map(against_clause))
+            .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
+            .or_else(|| alter?.operations().find_map(against_clause))
             .map(str::to_owned)
             .or_else(|| session_objections(statement, text, session, profile, false).into_iter().next());
         if let Some(objection) = objection {
@@ -46,9 +50,11 @@ impl AlterStep {
         let Some(zone) = time_zone(statement, text, session, profile.settings.dialect) else {
             return Some(Err("The migration takes its time zone from a variable.".to_owned()));
         };
-        let sets_counter =
-            alter.operations().any(|it| matches!(it, Operation::Option(option) if option.name == "auto_increment"));
-        let clauses = clauses(alter, text, Values { before: &before, after: &after });
+        let is_counter =
+            |clause: &Operation| matches!(clause, Operation::Option(option) if option.name == "auto_increment");
+        let sets_counter = alter.is_some_and(|alter| alter.operations().any(is_counter));
+        let values = Values { before: &before, after: &after };
+        let clauses = alter.map_or_else(|| index_clauses(values), |alter| clauses(alter, text, values));
         Some(Ok(Self { table, before, after, clauses, zone, sets_counter }))
     }
 
@@ -95,9 +101,10 @@ fn against_clause(clause: &Operation) -> Option<&'static str> {
         O::AddSystemVersioning | O::DropSystemVersioning | O::AddPeriod { .. } | O::DropPeriod { .. } => {
             "A copy does not keep a table's history."
         }
-        O::DiscardTablespace | O::ImportTablespace | O::Partition(_) | O::Keys(_) | O::OrderBy(_) => {
+        O::DiscardTablespace | O::ImportTablespace | O::Partition(_) | O::Keys(_) => {
             "The statement works on the files or partitions that the table has now."
         }
+        O::OrderBy(_) => "Its result depends on the order in which the rows are copied.",
         O::Opaque => "A clause was not understood.",
         O::AddColumn { .. }
         | O::DropColumn { .. }
@@ -148,6 +155,16 @@ fn clauses(alter: &AlterTable, text: &str, Values { before, after }: Values<'_>)
         }
     }
     format!("{} {partitioning}", listed.join(", ")).trim().to_owned()
+}
+
+/// CREATE INDEX or DROP INDEX as clauses of ALTER TABLE.
+fn index_clauses(Values { before, after }: Values<'_>) -> String {
+    let lacks = |table: &Table, key: &Key| table.keys.iter().all(|other| other.id != key.id);
+    let dropped =
+        before.keys.iter().filter(|key| lacks(after, key)).map(|key| format!("DROP KEY {}", quote_name(&key.name)));
+    let added =
+        after.keys.iter().filter(|key| lacks(before, key)).map(|key| format!("ADD {}", key_definition(after, key)));
+    dropped.chain(added).collect::<Vec<_>>().join(", ")
 }
 
 fn add_key(key: &Key, table: &Table) -> String {

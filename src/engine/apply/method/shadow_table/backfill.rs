@@ -1,11 +1,12 @@
 //! Before the swap: makes each shadow table, starts its mirror, backfills it, and compares it with its table.
 
-use super::{Halt, ShadowTableDriver, done, on_nodes, triggers};
+use super::{Halt, ShadowTableDriver, done, on_nodes, passed, triggers};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::method::backfill::{self, lost};
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
+use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
@@ -37,6 +38,11 @@ impl ShadowTableDriver<'_> {
             if at >= mirrored {
                 self.make_draft(cx, table).await?;
                 self.start_mirror(cx, table).await?;
+            }
+            if write_watch::ends_here(cx) {
+                // The mirror lets no more rows in that do not fit, so the replay can mend those that clients wrote before it.
+                passed(write_watch::catch_up(cx, false).await)?;
+                passed(preflight::late_checks(cx).await)?;
             }
             self.backfill_and_compare(cx, table).await?;
         }
@@ -97,6 +103,7 @@ impl ShadowTableDriver<'_> {
     /// Makes the mirror triggers node by node, and then starts them all at once by giving the draft the name that they write to.
     async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         done(wait_until_clear(cx).await)?;
+        self.relink(cx, &table.table, &[], &table.early).await?;
         triggers::make_mirrors(&mut cx.nodes, table, &self.setup(table)).await?;
         // The table itself is renamed there and back. That makes certification refuse every transaction that wrote to it before
         // the mirror began, and has not committed yet.

@@ -8,10 +8,11 @@ use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::write_watch;
 use crate::engine::runtime::shadow_table::surroundings::Surroundings;
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
-use crate::run::{Fault, FaultKind};
+use crate::run::{Answer, Fault, FaultKind};
 
 /// How often the AUTO_INCREMENT counter is set, while clients move that of the original table on.
 const COUNTER_ROUNDS: usize = 3;
@@ -51,9 +52,25 @@ impl ShadowTableDriver<'_> {
             format!("{live} TO {old}, {shadow} TO {live}")
         };
         let swap = format!("RENAME TABLE {}", self.tables.iter().map(rename).collect::<Vec<_>>().join(", "));
-        done(toi::send(cx, self.statement.index, swap, "").await)?;
+        let swapped = match self.replay_for_swap(cx).await {
+            Some(failure) => failure,
+            None => toi::send(cx, self.statement.index, swap, "").await,
+        };
+        write_watch::lower(cx).await;
+        done(swapped)?;
         self.release_parents(cx).await;
         Ok(())
+    }
+
+    /// Replays an earlier backfill on what clients have written since, and then once more behind a fence. Returns `Some` on failure.
+    async fn replay_for_swap(&self, cx: &mut Context<'_>) -> Option<Answer> {
+        if !write_watch::ends_here(cx) {
+            return None;
+        }
+        match write_watch::catch_up(cx, false).await {
+            None => write_watch::catch_up(cx, true).await,
+            failure => failure,
+        }
     }
 
     pub(super) async fn finish_or_undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -101,6 +118,7 @@ impl ShadowTableDriver<'_> {
         self.drop_tables(cx, self.tables.iter().rev().flat_map(|table| [table.draft(), table.shadow()])).await?;
         for table in self.tables {
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
+            self.relink(cx, &table.table, &table.early, &[]).await?;
         }
         Ok(self.forget_marks(cx).await?)
     }
