@@ -1,6 +1,6 @@
 //! What every driver of a schema change works with: the plan, the sessions with the nodes, and the run.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -43,6 +43,8 @@ pub(crate) struct Context<'a> {
     pub(crate) measured: Vec<Value>,
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
+    /// When the shadow tables of the pass were last found equal to their tables.
+    pub(crate) proven: Option<Instant>,
 }
 
 impl<'a> Context<'a> {
@@ -63,6 +65,7 @@ impl<'a> Context<'a> {
             last_ddl,
             measured,
             outgrown: false,
+            proven: None,
         }
     }
 

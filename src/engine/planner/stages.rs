@@ -234,7 +234,7 @@ impl<'a> Planning<'a> {
             }
             plan = build(analyses.clone(), &situation);
         }
-        shadow_table::family::advise(connector, self.spare, &mut plan, &analyses).await;
+        shadow_table::family::advise(connector, self.spare, &mut plan).await;
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }

@@ -126,10 +126,12 @@ impl WantedWatch {
         if let Some(reason) = situation.no_triggers.get(&self.table) {
             return Some(reason.text.clone());
         }
-        // A replay can end with the swap of a shadow table, which mirrors it. A fence would last as long as the copy.
+        // A replay can end with the swap of a shadow table, which mirrors it. A fence would last as long as the copy, which
+        // does no harm only against NULL: the mirror rejects that anyway.
+        let may_end_in_swap = self.replay.is_some() || matches!(self.purpose, Purpose::NotNull { .. });
         let last_swap = within.iter().rposition(|one| !one.shadow_tables.is_empty());
         let ends_in_it =
-            |at: &usize| self.replay.is_some() && within[*at..].iter().all(|one| one.method == Method::ShadowTable);
+            |at: &usize| may_end_in_swap && within[*at..].iter().all(|one| one.method == Method::ShadowTable);
         let within = &within[..last_swap.filter(ends_in_it).unwrap_or(within.len())];
         let of_it = within.iter().filter(|one| one.rows.is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {

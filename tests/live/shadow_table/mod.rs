@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::nothing_is_cut_and_no_id_comes_twice", nothing_is_cut_and_no_id_comes_twice),
         trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
+        trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
     ]
 }
 
@@ -128,7 +129,9 @@ async fn cascades_within_a_table_whose_key_changes() -> Result<(), String> {
         let widen = format!(
             "ALTER TABLE t DROP FOREIGN KEY up; ALTER TABLE t MODIFY id BIGINT, MODIFY up BIGINT; ALTER TABLE t ADD {key}"
         );
-        let end = wire.hold_back(&apply("st_tree", &widen), |step| step.sql.contains("ADD CONSTRAINT")).await;
+        let end = wire
+            .hold_back(&apply("st_tree", &widen), |step| step.sql.contains("ADD CONSTRAINT `galera_schema_key"))
+            .await;
         assert!(matches!(end, End::Killed(_)), "{end:?}");
         node.execute_in("st_tree", "DELETE FROM t WHERE id = 2").await.unwrap();
         wire.finish(&["resume"]).await;
@@ -176,5 +179,22 @@ async fn the_advised_migration_widens_a_family() -> Result<(), String> {
         }
     }
     assert_eq!(json(&["status"])["scarce_ids"], serde_json::json!([]));
+    Ok(())
+}
+
+async fn truncated_rows_do_not_come_back() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "st_empty").await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    let table = "CREATE TABLE t (at TIMESTAMP PRIMARY KEY, n INT); INSERT INTO t SELECT FROM_UNIXTIME(seq), seq FROM seq_1_to_900";
+    node.execute_in("st_empty", table).await.unwrap();
+    let before = assert_equal(&sandbox, "st_empty.t").await;
+    let end = wire.run(&apply("st_empty", "ALTER TABLE t MODIFY n TEXT"), |step| step.sql.starts_with("ANALYZE")).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    node.execute_in("st_empty", "TRUNCATE t").await.unwrap();
+    let end = wire.run(&["resume"], |_| false).await;
+    assert!(matches!(end, End::Exit(5)), "{end:?}");
+    assert_eq!(assert_equal(&sandbox, "st_empty.t").await, before);
+    assert_eq!(node.value("SELECT COUNT(*) FROM st_empty.t").await.unwrap().as_deref(), Some("0"));
     Ok(())
 }

@@ -37,7 +37,7 @@ const fn change(sign: &'static str, method: &'static str, sql: &'static str) -> 
 }
 
 /// Names have capitals where a server with lower-case names takes them.
-pub const CHANGES: [Change; 8] = [
+pub const CHANGES: [Change; 9] = [
     change("toi_sent", "toi", "ALTER TABLE App.Orders ADD paid INT"),
     change("rows_started", "auto", "UPDATE App.Orders SET paid = 100"),
     change("rsu_proven", "rsu", "CREATE INDEX placed ON App.Orders (placed); CREATE INDEX note ON App.Orders (note)"),
@@ -57,6 +57,7 @@ pub const CHANGES: [Change; 8] = [
         "auto",
         "DROP TRIGGER App.Stamp; CREATE TRIGGER App.Mark BEFORE UPDATE ON App.Kinds FOR EACH ROW DO 0",
     ),
+    change("galera_schema_shadow_", "shadow-table", "ALTER TABLE App.Kinds MODIFY kind VARCHAR(9) NOT NULL"),
 ];
 
 /// How a site differs, as far as a run must know.

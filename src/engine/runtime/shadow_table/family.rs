@@ -2,26 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use super::surroundings::definition;
+use super::surroundings::{definition, modelled};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
-use crate::ddl::model::{Column, ColumnType, Table, same_name};
-use crate::ddl::{Reason, column_definition};
+use crate::ddl::model::{Column, ColumnType, same_name};
+use crate::ddl::{Reason, column_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::{Analysis, Link, Method, Plan};
+use crate::plan::{Link, Method, Plan};
 
 /// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
-pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan, analyses: &[Analysis]) {
-    for (planned, analysis) in plan.statements.iter_mut().zip(analyses) {
+pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
+    for planned in plan.statements.iter_mut().filter(|planned| planned.method == Method::Refuse) {
         // Errors 1832 and 1833, as the server or the rules word them.
         let is_tied =
             ["used in a foreign key", "cannot get another type"].iter().any(|words| planned.why().contains(words));
-        let (Method::Refuse, true, Some(table)) = (planned.method, is_tied, planned.table()) else { continue };
-        let Some(changes) = analysis.before.as_deref().zip(analysis.after.as_deref()).and_then(new_types) else {
-            continue;
+        let Some(table) = planned.table().filter(|_| is_tied) else { continue };
+        let written = &planned.source.sql;
+        let whole = async |session: &mut Session| match new_types(session, &table, written).await? {
+            Some(changes) if !changes.is_empty() => migration(session, &table, &changes, Some(written)).await.map(Some),
+            _ => Ok(None),
         };
-        let read = async |session: &mut Session| migration(session, &table, &changes, Some(&planned.source.sql)).await;
-        if let Ok(sql) = connector.observe(node, read).await {
+        if let Ok(Some(sql)) = connector.observe(node, whole).await {
             let text =
                 format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
             planned.alternatives.insert(0, Reason::new("change-together", text));
@@ -29,11 +30,22 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan, 
     }
 }
 
-/// The columns that get another type. `None` if one of them also gets another name, which the foreign keys would have to follow.
-fn new_types((before, after): (&Table, &Table)) -> Option<Vec<(String, ColumnType)>> {
+/// The columns to which a statement would give another type if its table had no foreign keys. `None` if one of them also gets
+/// another name, which the foreign keys would have to follow.
+async fn new_types(
+    session: &mut Session,
+    table: &TableName,
+    written: &str,
+) -> Result<Option<Vec<(String, ColumnType)>>, ClusterError> {
+    let (mut catalog, before) = modelled(session, table).await?;
+    let mut apply = |sql: &str| catalog.apply(&parse(sql, catalog.settings.dialect), sql, Some(&table.database)).after;
+    for key in &before.foreign_keys {
+        apply(&format!("ALTER TABLE {} DROP FOREIGN KEY {}", table.quoted(), quote_name(&key.name)));
+    }
+    let Some(after) = apply(written) else { return Ok(None) };
     let pairs = after.columns.iter().filter_map(|new| Some((before.column_by_id(new.id)?, new)));
     let changed = pairs.filter(|(old, new)| old.data_type != new.data_type);
-    changed.map(|(old, new)| (old.name == new.name).then(|| (new.name.clone(), new.data_type.clone()))).collect()
+    Ok(changed.map(|(old, new)| (old.name == new.name).then(|| (new.name.clone(), new.data_type.clone()))).collect())
 }
 
 /// The statements that give the columns `changes` of `table` their new types. `written` is the user's own statement for that.

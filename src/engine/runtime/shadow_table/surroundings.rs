@@ -56,11 +56,18 @@ impl Surroundings {
 
 /// A table as the node has it now.
 pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
+    Ok(modelled(session, table).await?.1)
+}
+
+/// A table as the node has it now, and a schema model that holds only this table.
+pub(super) async fn modelled(session: &mut Session, table: &TableName) -> Result<(Catalog, Arc<Table>), ClusterError> {
     let show = format!("SET STATEMENT sql_mode = '' FOR SHOW CREATE TABLE {}", table.quoted());
     let rows = session.query(&show).await?;
     let create: String = rows.first().map(|row| row.get(1)).transpose()?.unwrap_or_default();
     let settings = Settings::of(session.version()?);
     let tree = parse(&create, settings.dialect);
-    let read = Catalog::new(settings).apply(&tree, &create, Some(&table.database)).after;
-    read.ok_or_else(|| ClusterError::Unsupported(format!("The definition of {table} could not be read.")))
+    let mut catalog = Catalog::new(settings);
+    let read = catalog.apply(&tree, &create, Some(&table.database)).after;
+    read.map(|read| (catalog, read))
+        .ok_or_else(|| ClusterError::Unsupported(format!("The definition of {table} could not be read.")))
 }

@@ -7,7 +7,7 @@ use crate::ddl::ast::KeyType;
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Key, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text};
-use crate::dml::{Chunks, KeyColumn, key_kind};
+use crate::dml::{Chunks, KeyColumn, KeyKind, key_kind};
 use crate::plan::facts::TableName;
 use crate::plan::{GUARD_PREFIX, LateCheck, OWN_SESSION, Values};
 use crate::sql::quote_name;
@@ -57,6 +57,8 @@ impl RowCopy {
         let backfill = format!("{head}NOT EXISTS (SELECT 1 FROM {} WHERE {})", sql.shadow, sql.same_row(SOURCE));
         // A shared lock through a secondary index would leave the rows themselves unlocked.
         let mode = if values.before.is_clustered_by(sql.key.index) { "LOCK IN SHARE MODE" } else { "FOR UPDATE" };
+        let has_timestamp = sql.key.columns.iter().any(|(old, _)| old.data_type.base == BaseType::Timestamp);
+        let zone = if has_timestamp { "'+00:00'" } else { zone };
         let (checksums, compared) = values.checksums(&table.quoted(), &sql.shadow);
         Ok(Self {
             // `exists_to_in` would read the whole shadow table for each chunk. Foreign key checks put the parents' keys into the
@@ -164,7 +166,8 @@ impl<'t> RowKey<'t> {
     }
 
     /// The key of these columns, if both tables have an index on them, and chunks can follow it.
-    fn by(ids: &[ColumnId], Values { before, after }: Values<'t>) -> Option<Self> {
+    fn by(ids: &[ColumnId], values: Values<'t>) -> Option<Self> {
+        let Values { before, after } = values;
         let leading = |key: &Key| {
             let is_usable = matches!(key.kind, KeyType::Primary | KeyType::Unique | KeyType::Index);
             let parts = key.parts.get(..ids.len()).filter(|_| is_usable && !key.long_hash && !key.ignored)?;
@@ -177,7 +180,10 @@ impl<'t> RowKey<'t> {
         for id in leading(index)? {
             let (old, new) = before.column_by_id(id).zip(after.column_by_id(id))?;
             comparable(&old.data_type, &new.data_type, "c")?;
-            chunks_by.push(KeyColumn { name: old.name.clone(), kind: key_kind(&old.data_type)? });
+            // The backfill prints a TIMESTAMP in UTC, which has no hour that comes twice.
+            let in_utc = old.data_type.base == BaseType::Timestamp && !values.depend_on_zone();
+            let kind = if in_utc { KeyKind::Quoted } else { key_kind(&old.data_type)? };
+            chunks_by.push(KeyColumn { name: old.name.clone(), kind });
             columns.push((old, new));
         }
         Some(Self { index, columns, chunks_by })

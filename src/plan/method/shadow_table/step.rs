@@ -149,6 +149,11 @@ fn clauses(alter: &AlterTable, text: &str, Values { before, after }: Values<'_>)
             Operation::Algorithm(_) | Operation::Lock(_) | Operation::DropForeignKey { .. } => {}
             Operation::DropConstraint { name, .. } if before.foreign_key(&name.value).is_some() => {}
             Operation::AddForeignKey(_) => listed.extend(implicit.next().map(|key| add_key(key, after))),
+            // On 11.8 the appliers of other nodes would choose another default collation than the session.
+            Operation::ConvertCharset { charset, collation: None } if charset != "default" => {
+                let collate = after.options.collation.as_ref().map(|name| format!(" COLLATE {}", quote_name(name)));
+                listed.push(format!("{written}{}", collate.unwrap_or_default()));
+            }
             Operation::PartitionBy(_) | Operation::RemovePartitioning => partitioning = written,
             Operation::AddColumn { .. } if !clause.begins_with_add(text) => listed.push(format!("ADD ({written})")),
             _ => listed.push(written.to_owned()),

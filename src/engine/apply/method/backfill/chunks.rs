@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::throttle::wait_for_room;
+use super::throttle::{thread_limit, wait_for_room, wait_for_threads};
 use super::{Count, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Chunks, change};
@@ -49,13 +49,14 @@ pub(super) async fn run(
     if !parts.stamps && triggers(cx, parts).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let of_update = || locking(cx, statement).map(|rows| (format!("{rows} AND"), "FOR UPDATE".to_owned()));
     let of_copy = statement.rows.as_ref().and_then(|rows| rows.lock.clone());
     let round_trip = open.session.round_trip();
     let (mut pace, expected) = match of_copy {
         Some(_) => (ChunkSize::for_copy(round_trip), Some(estimated_rows(&mut open.session, parts).await?)),
         None => (ChunkSize::at_distance(round_trip), None),
     };
+    let most_threads = if of_copy.is_some() { Some(thread_limit(&mut cx.nodes).await?) } else { None };
+    let of_update = || locking(cx, statement).map(|rows| (format!("{rows} AND"), "FOR UPDATE".to_owned()));
     let locking = of_copy.or_else(of_update);
     let divided = Divided { statement, parts, marks, locking, row_count: open.row_count };
     let (mut upto, mut done, mut count) =
@@ -96,6 +97,9 @@ pub(super) async fn run(
         }
         // Two round trips pass before the next chunk starts its work, and they count towards the pause.
         sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
+        if let Some(limit) = most_threads {
+            wait_for_threads(&mut cx.nodes, looked, limit).await;
+        }
         wait_for_room(&mut cx.nodes, &mut looked).await;
         if !done {
             between_chunks(cx, Some(&mut open.session)).await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::Session;
+use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::nodes::Nodes;
 
 /// The next chunk waits while another node's apply queue is longer than this.
@@ -16,6 +16,31 @@ const FULL: u64 = 97;
 const LOOK: Duration = Duration::from_millis(200);
 /// The longest wait for one node's apply queue.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
+
+/// A table copy waits while a node has more running threads than this, and than twice the number at the start.
+const THREADS: u64 = 25;
+
+/// The number of running threads above which a table copy waits, from the load that the nodes have now.
+pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError> {
+    let mut limit = THREADS;
+    for node in 0..nodes.len() {
+        let rows = nodes.observer(node).await?.query("SHOW GLOBAL STATUS LIKE 'Threads_running'").await?;
+        limit = limit.max(2 * rows.first().map_or(Ok(0), |row| row.get::<u64>(1))?);
+    }
+    Ok(limit)
+}
+
+/// Waits, every [`LOOK`], for nodes that have more running threads than `limit`.
+pub(super) async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
+    let is_busy = |running: &[u64]| running.first().is_some_and(|running| *running > limit);
+    let wait = async |_: usize, observer: &mut Session| {
+        wait_while(observer, "Threads_running", is_busy, LONGEST_WAIT).await;
+        Ok(())
+    };
+    if looked.elapsed() > LOOK {
+        nodes.on_all(wait).await;
+    }
+}
 
 /// Throttles between chunks: waits for long apply queues on other nodes and, every [`LOOK`], for nearly full redo logs.
 pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {

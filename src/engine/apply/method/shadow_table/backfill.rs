@@ -1,5 +1,7 @@
 //! Before the swap: makes each shadow table, starts its mirror, backfills it, and compares it with its table.
 
+use std::time::{Duration, Instant};
+
 use super::{Halt, ShadowTableDriver, done, on_nodes, passed, triggers};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::method::backfill::{self, lost};
@@ -14,6 +16,8 @@ use crate::run::{Fault, FaultKind};
 
 /// How often a table is backfilled if rows are missing afterwards. A cascade can move a row behind the chunks, and fires no trigger.
 const ROUNDS: usize = 3;
+/// How long after the proof the swap may begin without another one.
+const PROOF_HOLDS: Duration = Duration::from_secs(2);
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -46,6 +50,22 @@ impl ShadowTableDriver<'_> {
             }
             self.backfill_and_compare(cx, table).await?;
         }
+        cx.proven = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Compares the tables again if the run has waited or was stopped since its proof. No trigger sees a TRUNCATE meanwhile.
+    pub(super) async fn renew_proof(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        if cx.proven.take().is_some_and(|proven| proven.elapsed() < PROOF_HOLDS) {
+            return Ok(());
+        }
+        for table in self.tables {
+            if let Some(mismatch) =
+                compare_copy(cx, &self.setup(table), &table.rows.checksums, &table.rows.compared).await?
+            {
+                return Err(mismatch.fault().into());
+            }
+        }
         Ok(())
     }
 
@@ -63,7 +83,8 @@ impl ShadowTableDriver<'_> {
         if let Err(why) = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await? {
             return Err(Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into());
         }
-        for table in self.tables {
+        // Rows that clients write until the mirror starts may not fit yet: the replay of an earlier backfill will mend them.
+        for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
             if let Some(found) = rows_in_the_way(cx, &self.setup(table), &table.rows.irregular).await? {
                 return Err(not_begun(&found).into());
             }
@@ -89,6 +110,15 @@ impl ShadowTableDriver<'_> {
             }
         });
         self.relink(cx, &draft, &[], &links.collect::<Vec<_>>()).await?;
+        let show = format!("SET STATEMENT wsrep_sync_wait = 9 FOR SHOW CREATE TABLE {}", draft.quoted());
+        let mut texts: Vec<Option<String>> = Vec::new();
+        for node in 0..cx.nodes.len() {
+            texts.push(cx.observer(node).await?.query(&show).await?.first().map(|row| row.get(1)).transpose()?);
+        }
+        if texts.iter().any(|text| *text != texts[0]) {
+            let text = format!("The nodes have made different shadow tables of {}. Name each collation.", table.table);
+            return Err(failed(text).into());
+        }
         let made = shape(&*definition(cx.nodes.writer_observer().await?, &draft).await?);
         let only_in = |one: &[String], other: &[String]| one.iter().find(|line| !other.contains(line)).cloned();
         let missing = only_in(&table.shape, &made).map(|line| format!("it has no {line}"));

@@ -29,6 +29,9 @@ impl ShadowTableDriver<'_> {
             if !self.is_mirrored(cx, table).await? {
                 return Err(failed(format!("Somebody has removed the mirror of {} on a node.", table.table)).into());
             }
+        }
+        self.renew_proof(cx).await?;
+        for table in self.tables {
             self.raise_counter(cx, table).await?;
             // Without statistics the server would choose wrong indexes for the new table.
             self.send(cx, format!("ANALYZE TABLE {}", table.shadow().quoted()), "").await?;
