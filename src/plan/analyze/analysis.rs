@@ -13,8 +13,7 @@ use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
     AlterStep, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, Override, RowWork, Rows, RowsMet,
-    ScratchResult, ShadowColumn, Situation, StatementEffect, StatementRole, StatementSource, Strategy, TableCopy,
-    WantedWatch,
+    ScratchResult, ShadowColumn, Situation, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
 };
 use crate::sql::Dialect;
 
@@ -182,7 +181,8 @@ impl Analysis {
     /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
     /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
     pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
-        let step = self.methods.alter_step.as_ref()?;
+        // Only on request: a RENAME beside a replayed cascade can hang the cluster (docs/shadow-table.md).
+        let step = self.methods.alter_step.as_ref().filter(|_| situation.wanted == Override::ShadowTable)?;
         let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
         if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
             return None;
@@ -193,10 +193,7 @@ impl Analysis {
             OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
             _ => false,
         };
-        let objection = if situation.wanted != Override::ShadowTable && !situation.policy.allows(Strategy::ShadowTable)
-        {
-            Some("The policy forbids it (forbid).".to_owned())
-        } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
+        let objection = if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())
         } else {
             self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())

@@ -165,7 +165,7 @@ fn ask_about_gap(
     }
     let instead = match why.filter(|why| !why.is_empty()) {
         Some(why) => format!("A shadow table will not do. {why}"),
-        None => "With only ALTER TABLE statements in between, the tables are swapped with the key in force.".to_owned(),
+        None => "With only ALTER TABLE statements in between, --method shadow-table keeps the key in force.".to_owned(),
     };
     let text = format!(
         "The {what} `{name}` would be off until statement {}. Clients could write {harm}. {instead} To run it as it is: \
@@ -194,7 +194,7 @@ mod tests {
     use crate::ddl::model::Catalog;
     use crate::plan::analyze::texts::analyzed;
     use crate::plan::facts::{TableFacts, TableName};
-    use crate::plan::{Method, Plan, Policy, Rolling, Situation, Strategy, build};
+    use crate::plan::{Method, Override, Plan, Policy, Rolling, Situation, build};
 
     const SHOP: &str = "CREATE DATABASE d CHARACTER SET latin1; USE d;
     CREATE TABLE p (id INT PRIMARY KEY, price FLOAT, name VARCHAR(20), KEY (price), KEY (name));
@@ -206,7 +206,7 @@ mod tests {
     const WIDEN: &str = "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE c MODIFY p BIGINT; ALTER TABLE p MODIFY id BIGINT; \
                      ALTER TABLE c ADD CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
 
-    fn planned(sql: &str, forbid: &[Strategy]) -> Plan {
+    fn planned(sql: &str) -> Plan {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let analyses = analyzed(sql, "d", &mut Catalog::from_dump(SHOP, profile.settings.clone()), &profile);
         let large = TableFacts {
@@ -217,9 +217,12 @@ mod tests {
         };
         let sizes: BTreeMap<_, _> =
             ["p", "c", "u", "tree", "heap"].map(|name| (TableName::new("d", name), large.clone())).into();
-        let policy = Policy { forbid: forbid.to_vec(), ..Policy::default() };
+        let policy = Policy::default();
         let situation = Situation::new("10.11.19", &policy, "galera_schema");
-        build(analyses, &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), ..situation })
+        build(
+            analyses,
+            &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), wanted: Override::ShadowTable, ..situation },
+        )
     }
 
     /// The tables of each swap, in the order in which they are filled.
@@ -230,7 +233,7 @@ mod tests {
 
     #[test]
     fn tables_joined_by_a_foreign_key_share_one_swap_and_the_parent_is_filled_first() {
-        let plan = planned(WIDEN, &[]);
+        let plan = planned(WIDEN);
         assert_eq!(swaps(&plan), [["p", "c"]]);
         assert_eq!(plan.passes.iter().map(|pass| pass.statements.clone()).collect::<Vec<_>>(), [[1, 2, 3, 4]]);
     }
@@ -238,32 +241,24 @@ mod tests {
     #[test]
     fn changes_of_one_table_share_a_copy_unless_they_convert_a_value_twice() {
         let first = "ALTER TABLE p MODIFY price DECIMAL(12,1)";
-        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY name ENUM('a')"), &[])), [["p"]]);
-        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY price VARCHAR(20)"), &[])), [["p"], ["p"]]);
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY name ENUM('a')"))), [["p"]]);
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY price VARCHAR(20)"))), [["p"], ["p"]]);
     }
 
     #[test]
     fn a_foreign_key_is_left_off_during_a_roll_only_with_consent() {
         let interrupted = WIDEN.replace("ALTER TABLE p", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE p");
-        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["foreign-key-gap"]);
+        assert_eq!(planned(&interrupted).statements[0].open, ["foreign-key-gap"]);
     }
 
     #[test]
     fn a_unique_index_stays_in_force_or_the_plan_asks() {
         let sql =
             "ALTER TABLE u DROP KEY code; ALTER TABLE u MODIFY price DECIMAL(9,2); ALTER TABLE u ADD UNIQUE KEY (code)";
-        assert_eq!(planned(sql, &[]).passes.len(), 1);
+        assert_eq!(planned(sql).passes.len(), 1);
         let interrupted =
             sql.replace("ALTER TABLE u MODIFY", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE u MODIFY");
-        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["unique-key-gap"]);
-    }
-
-    #[test]
-    fn forbidding_pt_osc_forbids_both_copies() {
-        for forbidden in [Strategy::PtOsc, Strategy::ShadowTable] {
-            let plan = planned("ALTER TABLE p MODIFY price DECIMAL(12,1)", &[forbidden]);
-            assert_eq!(plan.statements[0].method, Method::Refuse);
-        }
+        assert_eq!(planned(&interrupted).statements[0].open, ["unique-key-gap"]);
     }
 
     #[test]
@@ -274,7 +269,7 @@ mod tests {
             ("ALTER TABLE p MODIFY price DECIMAL(9,2), RENAME TO q", "renames the table"),
             ("ALTER TABLE p MODIFY price BIT(9)", "Only ALTER TABLE itself"),
         ] {
-            let statement = &planned(sql, &[]).statements[0];
+            let statement = &planned(sql).statements[0];
             assert_eq!(statement.method, Method::Refuse, "{sql}");
             assert!(statement.why().contains(why), "{sql}: {}", statement.why());
         }
