@@ -3,17 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::time_zone::OWN_TIME_ZONE;
 use crate::ddl::model::Table;
 use crate::ddl::{
-    DeterministicRewrite, Judgement, Loss, Preparation, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Refusal, Rollback,
-    Rolling, SplitPart, ZoneUse,
+    DeterministicRewrite, Judgement, Loss, Preparation, Reason, Refusal, Rollback, Rolling, SplitPart, ZoneUse,
 };
 use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
-    AlterStep, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, Override, RowWork, Rows, RowsMet,
-    ScratchResult, ShadowColumn, Situation, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
+    AlterStep, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet,
+    ScratchResult, ShadowColumn, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
 };
 use crate::sql::Dialect;
 
@@ -176,29 +174,6 @@ impl Analysis {
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());
         self.new_trigger || names.any(|name| today.get(name).is_some_and(|facts| !facts.triggers.is_empty()))
-    }
-
-    /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
-    /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
-    pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
-        // Only on request: a RENAME beside a replayed cascade can hang the cluster (docs/shadow-table.md).
-        let step = self.methods.alter_step.as_ref().filter(|_| situation.wanted == Override::ShadowTable)?;
-        let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
-        if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
-            return None;
-        }
-        // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
-        let is_about_rows = |reason: &&Reason| match reason.code.as_str() {
-            ROWS_DIFFER | ROWS_DIFFER_IN_ROLL => true,
-            OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
-            _ => false,
-        };
-        let objection = if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
-            Some("A trigger uses what the statement takes away.".to_owned())
-        } else {
-            self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
-        };
-        Some(objection.map_or_else(|| step.as_ref().map_err(Clone::clone), Err))
     }
 
     /// Whether the server would accept the statement, as far as its text and the tables show.

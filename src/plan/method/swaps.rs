@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::shadow_table::{AlterStep, ShadowTable, joins_alike};
-use crate::ddl::Reason;
 use crate::ddl::model::{ColumnId, Table};
+use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
+use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::method::decide::copied_beside;
 use crate::plan::{Analysis, Decision, Estimate, Method, Override, PlannedStatement, Situation};
 use crate::reason_code;
@@ -16,6 +17,31 @@ pub(crate) const CHANGED_TOGETHER: &str = "changed-together";
 const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// The same for a unique index.
 const UNIQUE_KEY_GAP: &str = "unique-key-gap";
+
+impl Analysis {
+    /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
+    /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
+    pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
+        // Only on request: a RENAME beside a replayed cascade can hang the cluster (docs/shadow-table.md).
+        let step = self.methods.alter_step.as_ref().filter(|_| situation.wanted == Override::ShadowTable)?;
+        let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
+        if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
+            return None;
+        }
+        // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
+        let is_about_rows = |reason: &&Reason| match reason.code.as_str() {
+            ROWS_DIFFER | ROWS_DIFFER_IN_ROLL => true,
+            OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
+            _ => false,
+        };
+        let objection = if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
+            Some("A trigger uses what the statement takes away.".to_owned())
+        } else {
+            self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
+        };
+        Some(objection.map_or_else(|| step.as_ref().map_err(Clone::clone), Err))
+    }
+}
 
 /// Gives neighbouring statements one swap where that is needed or cheaper, and changes their `decisions`. Returns the shadow tables
 /// of each swap, by the number of its first statement.
@@ -30,16 +56,17 @@ pub(crate) fn join(
         let has_gap = (first..=last).any(|at| gap(analyses, decisions, at).is_some());
         let is_wanted = has_gap || decisions[first].method == Method::ShadowTable;
         let together = is_wanted.then(|| shadow_tables(&analyses[first..=last], situation));
-        let alone = || {
-            (decisions[first].method == Method::ShadowTable).then(|| shadow_tables(&analyses[first..=first], situation))
-        };
+        let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
+        if !(is_whole && matches!(together, Some(Ok(_)))) {
+            let why = together.clone().and_then(Result::err).filter(|_| is_whole);
+            ask_about_gap(analyses, decisions, first, why, situation);
+        }
+        let is_copied = decisions[first].method == Method::ShadowTable;
+        let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation));
         let (members, tables) = match (together, alone()) {
-            (Some(Ok(tables)), _) => (first..=last, tables),
+            (Some(Ok(tables)), _) if is_whole || is_copied => (first..=last, tables),
             (_, Some(Ok(tables))) => (first..=first, tables),
-            (together, _) => {
-                let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
-                let why = together.and_then(Result::err).filter(|_| is_whole);
-                ask_about_gap(analyses, decisions, first, why, situation);
+            _ => {
                 first += 1;
                 continue;
             }
@@ -246,9 +273,9 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_key_is_left_off_during_a_roll_only_with_consent() {
+    fn a_cascading_key_is_not_dropped_by_a_copy_of_its_own() {
         let interrupted = WIDEN.replace("ALTER TABLE p", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE p");
-        assert_eq!(planned(&interrupted).statements[0].open, ["foreign-key-gap"]);
+        assert_eq!(planned(&interrupted).statements[0].method, Method::Refuse);
     }
 
     #[test]
