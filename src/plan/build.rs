@@ -8,7 +8,7 @@ use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
-use super::method::swaps;
+use super::method::{parent_hang, swaps};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, COPY_TOOL, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed,
@@ -95,6 +95,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     if decision.method == Method::Refuse && fits {
         decision.reasons.extend(why_not_online(&analysis, situation));
     }
+    let may_hang = parent_hang::warning(&analysis, decision.method, situation);
     let estimate = price(&analysis, size, decision.method, situation);
     let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
     let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
@@ -136,7 +137,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         reasons.extend(analysis.notes);
     }
     reasons.extend(analysis.backfill.seeds_ids.then(id_steps));
-    reasons.extend(skipping.into_iter().chain(deleting));
+    reasons.extend(skipping.into_iter().chain(deleting).chain(may_hang));
     if roll_is_the_matter {
         reasons.extend(analysis.methods.rolling.why);
     }

@@ -56,6 +56,7 @@ pub(crate) use method::decide::ROLL_GUARDED;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide, seconds, size};
 pub(crate) use method::decide::{INSTALL_COPY_TOOL, ROLL_UNSAFE};
+pub(crate) use method::parent_hang::PARENT_HANG;
 pub use method::passes::passes;
 pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, shell_word, table_copy};

@@ -10,8 +10,8 @@ use crate::ddl;
 use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
-    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, Plan, PlannedStatement, ROLL_GUARDED,
-    WRITES_FENCED, seconds,
+    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Plan, PlannedStatement,
+    ROLL_GUARDED, WRITES_FENCED, seconds,
 };
 use crate::reason_code::STALL_UNKNOWN;
 
@@ -250,7 +250,7 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
     // What clients can notice is shown without -v.
     let is_noticed = |reason: &&ddl::Reason| {
-        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS].contains(&&*reason.code)
+        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS, PARENT_HANG].contains(&&*reason.code)
     };
     let notes: Vec<&ddl::Reason> = statement.reasons.iter().filter(is_noticed).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();

@@ -68,8 +68,12 @@ async fn all_nodes_get_the_same_rows() -> Result<(), String> {
     run("INSERT INTO watched VALUES (1, 1)").await;
     run("CREATE TRIGGER watch BEFORE UPDATE ON watched FOR EACH ROW SET NEW.n = OLD.n + 1").await;
     let sql = "ALTER TABLE watched ADD COLUMN x CHAR(36) DEFAULT (UUID())";
-    let ran = schema(&sandbox, &["apply", "--database", "alike", "-e", sql]).expect_code(3);
+    let ran = schema(&sandbox, &["apply", "--method", "toi", "--database", "alike", "-e", sql]).expect_code(3);
     assert!(ran.stderr.contains("would run the triggers"), "{}", ran.stderr);
+    // A shadow table runs none of them.
+    schema(&sandbox, &["apply", "--database", "alike", "-e", sql]).expect_code(0);
+    assert!(are_equal(&digests(&sandbox, "watched", "id, n, x").await));
+    assert_eq!(node.value("SELECT n FROM alike.watched WHERE x LIKE '%-%'").await.unwrap().as_deref(), Some("1"));
     // Without a primary key each node keeps the rows in an order of its own, once several nodes write.
     for table in ["plain", "ours"] {
         run(&format!("CREATE TABLE {table} (n INT, name VARCHAR(9) COLLATE utf8mb4_general_ci) CHARACTER SET utf8mb4"))

@@ -24,6 +24,7 @@ async fn applies_draws_and_leaves_nothing() -> Result<(), Error> {
     for sentence in [
         "ALTER TABLE orders FORCE: node by node (RSU)",
         "ALTER TABLE orders FORCE: plain TOI",
+        "SHADOW-TABLE",
         "statements failed during the rolls.",
         "ok  0 of the clients'",
         "0 are missing or duplicated",

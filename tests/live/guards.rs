@@ -32,7 +32,8 @@ pub fn tests() -> Vec<Trial> {
 pub fn impatient(sandbox: &Sandbox) -> tempfile::NamedTempFile {
     let file = quick_config(sandbox);
     let toml = std::fs::read_to_string(file.path()).unwrap();
-    std::fs::write(file.path(), toml.replace("max_stall = \"5s\"", "max_stall = \"1ms\"")).unwrap();
+    std::fs::write(file.path(), toml.replace("max_stall = \"5s\"", "max_stall = \"1ms\"\nforbid = [\"shadow-table\"]"))
+        .unwrap();
     file
 }
 

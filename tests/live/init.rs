@@ -9,7 +9,7 @@ use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 
-use crate::support::{Ran, database, program, shared, trial};
+use crate::support::{Ran, caught_up, database, program, shared, trial};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -189,6 +189,7 @@ async fn who_looks_changes_nothing() -> Result<(), Error> {
     assert_eq!(before, after);
     // An event that differs is seen without the privilege to drop events.
     let ghost = &sandbox.nodes()[1];
+    caught_up(ghost).await;
     ghost.execute("set session wsrep_on = off; alter event app.e comment 'other'").await?;
     let differs = schema_in(here, &["verify"]).expect_code(1);
     assert!(differs.stdout.contains("app.e") && !differs.stdout.contains("DROP EVENT"), "{}", differs.stdout);

@@ -645,6 +645,7 @@ async fn holders_of_locks() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "plan_checks").await;
     sandbox.nodes()[0].execute("CREATE TABLE plan_checks.t (id INT PRIMARY KEY)").await?;
+    caught_up(&sandbox.nodes()[2]).await;
     for lock in ["FLUSH TABLES WITH READ LOCK", "LOCK TABLES plan_checks.t WRITE"] {
         let mut holder = sandbox.nodes()[2].connect().await?;
         holder.query_drop(lock).await.unwrap();
@@ -672,6 +673,7 @@ async fn nodes_that_define_a_table_differently() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "plan_checks").await;
     sandbox.nodes()[0].execute("CREATE TABLE plan_checks.t (id INT PRIMARY KEY)").await?;
+    caught_up(&sandbox.nodes()[2]).await;
     let mut alone = sandbox.nodes()[2].connect().await?;
     alone.query_drop("SET SESSION wsrep_on = OFF").await.unwrap();
     alone.query_drop("ALTER TABLE plan_checks.t ADD COLUMN only_here INT").await.unwrap();
@@ -899,8 +901,8 @@ async fn a_change_on_its_way_is_no_difference() -> Result<(), Error> {
     database(&sandbox, "plan_way").await;
     let node = &sandbox.nodes()[0];
     node.execute("CREATE TABLE plan_way.t (id INT PRIMARY KEY)").await?;
+    caught_up(&sandbox.nodes()[1]).await;
     let mut holder = sandbox.nodes()[1].connect().await?;
-    holder.query_drop("SET wsrep_sync_wait = 1").await.unwrap();
     holder.query_drop("LOCK TABLES plan_way.t READ").await.unwrap();
     node.execute("ALTER TABLE plan_way.t ADD a INT").await?;
     let behind = sandbox.nodes()[1].clone();

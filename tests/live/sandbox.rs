@@ -26,6 +26,7 @@ async fn nodes_replicate_and_haproxy_reaches_them() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "sandbox_a").await;
     sandbox.nodes()[0].execute("create table sandbox_a.t (id int primary key)").await?;
+    crate::support::caught_up(&sandbox.nodes()[1]).await;
     sandbox.nodes()[1].execute("insert into sandbox_a.t values (1)").await?;
     let seen = sandbox.nodes()[2].value("set wsrep_sync_wait = 1; select count(*) from sandbox_a.t").await;
     // `set` gives no rows: the count is asked for on its own, after a wait that only a caught-up node ends.

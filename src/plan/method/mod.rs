@@ -3,6 +3,7 @@
 pub(crate) mod alternatives;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;
+pub(crate) mod parent_hang;
 pub(crate) mod passes;
 pub(crate) mod pt_osc;
 pub(crate) mod rejected_writes;

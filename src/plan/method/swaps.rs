@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use super::parent_hang;
 use super::shadow_table::{AlterStep, ShadowTable, joins_alike};
 use crate::ddl::model::{ColumnId, Table};
 use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::method::decide::copied_beside;
-use crate::plan::{Analysis, Decision, Estimate, Method, Override, PlannedStatement, Situation};
+use crate::plan::{Analysis, Decision, Estimate, Method, Override, PlannedStatement, Situation, Strategy};
 use crate::reason_code;
 
 /// The reason code of statements that are swapped together so that a foreign key stays in force.
@@ -22,8 +23,7 @@ impl Analysis {
     /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
     /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
     pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
-        // Only on request: a RENAME beside a replayed cascade can hang the cluster (docs/shadow-table.md).
-        let step = self.methods.alter_step.as_ref().filter(|_| situation.wanted == Override::ShadowTable)?;
+        let step = self.methods.alter_step.as_ref()?;
         let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
         if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
             return None;
@@ -34,8 +34,14 @@ impl Analysis {
             OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
             _ => false,
         };
-        let objection = if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
+        let is_allowed = situation.wanted == Override::ShadowTable || situation.policy.allows(Strategy::ShadowTable);
+        let objection = if !is_allowed {
+            Some("The policy forbids it (forbid).".to_owned())
+        } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())
+        } else if let Some(hang) = parent_hang::hang(self, situation) {
+            // A shadow table sends about ten such statements.
+            Some(hang)
         } else {
             self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
         };
@@ -192,7 +198,7 @@ fn ask_about_gap(
     }
     let instead = match why.filter(|why| !why.is_empty()) {
         Some(why) => format!("A shadow table will not do. {why}"),
-        None => "With only ALTER TABLE statements in between, --method shadow-table keeps the key in force.".to_owned(),
+        None => "With only ALTER TABLE statements in between, the tables are swapped with the key in force.".to_owned(),
     };
     let text = format!(
         "The {what} `{name}` would be off until statement {}. Clients could write {harm}. {instead} To run it as it is: \
@@ -221,7 +227,7 @@ mod tests {
     use crate::ddl::model::Catalog;
     use crate::plan::analyze::texts::analyzed;
     use crate::plan::facts::{TableFacts, TableName};
-    use crate::plan::{Method, Override, Plan, Policy, Rolling, Situation, build};
+    use crate::plan::{Method, Plan, Policy, Rolling, Situation, Strategy, build};
 
     const SHOP: &str = "CREATE DATABASE d CHARACTER SET latin1; USE d;
     CREATE TABLE p (id INT PRIMARY KEY, price FLOAT, name VARCHAR(20), KEY (price), KEY (name));
@@ -233,8 +239,12 @@ mod tests {
     const WIDEN: &str = "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE c MODIFY p BIGINT; ALTER TABLE p MODIFY id BIGINT; \
                      ALTER TABLE c ADD CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
 
-    fn planned(sql: &str) -> Plan {
-        let profile = ServerProfile::of("10.11.19".parse().unwrap());
+    fn planned(sql: &str, forbid: &[Strategy]) -> Plan {
+        planned_on("10.11.19", sql, forbid)
+    }
+
+    fn planned_on(version: &str, sql: &str, forbid: &[Strategy]) -> Plan {
+        let profile = ServerProfile::of(version.parse().unwrap());
         let analyses = analyzed(sql, "d", &mut Catalog::from_dump(SHOP, profile.settings.clone()), &profile);
         let large = TableFacts {
             rows: Some(50_000_000),
@@ -242,14 +252,12 @@ mod tests {
             index_bytes: Some(0),
             ..TableFacts::default()
         };
-        let sizes: BTreeMap<_, _> =
+        let mut sizes: BTreeMap<_, _> =
             ["p", "c", "u", "tree", "heap"].map(|name| (TableName::new("d", name), large.clone())).into();
-        let policy = Policy::default();
-        let situation = Situation::new("10.11.19", &policy, "galera_schema");
-        build(
-            analyses,
-            &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), wanted: Override::ShadowTable, ..situation },
-        )
+        sizes.get_mut(&TableName::new("d", "p")).unwrap().referred_by = vec![TableName::new("d", "c")];
+        let policy = Policy { forbid: forbid.to_vec(), ..Policy::default() };
+        let situation = Situation::new(version, &policy, "galera_schema");
+        build(analyses, &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), ..situation })
     }
 
     /// The tables of each swap, in the order in which they are filled.
@@ -260,7 +268,7 @@ mod tests {
 
     #[test]
     fn tables_joined_by_a_foreign_key_share_one_swap_and_the_parent_is_filled_first() {
-        let plan = planned(WIDEN);
+        let plan = planned(WIDEN, &[]);
         assert_eq!(swaps(&plan), [["p", "c"]]);
         assert_eq!(plan.passes.iter().map(|pass| pass.statements.clone()).collect::<Vec<_>>(), [[1, 2, 3, 4]]);
     }
@@ -268,24 +276,44 @@ mod tests {
     #[test]
     fn changes_of_one_table_share_a_copy_unless_they_convert_a_value_twice() {
         let first = "ALTER TABLE p MODIFY price DECIMAL(12,1)";
-        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY name ENUM('a')"))), [["p"]]);
-        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY price VARCHAR(20)"))), [["p"], ["p"]]);
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY name ENUM('a')"), &[])), [["p"]]);
+        assert_eq!(swaps(&planned(&format!("{first}; ALTER TABLE p MODIFY price VARCHAR(20)"), &[])), [["p"], ["p"]]);
     }
 
     #[test]
     fn a_cascading_key_is_not_dropped_by_a_copy_of_its_own() {
         let interrupted = WIDEN.replace("ALTER TABLE p", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE p");
-        assert_eq!(planned(&interrupted).statements[0].method, Method::Refuse);
+        assert_eq!(planned(&interrupted, &[]).statements[0].method, Method::Refuse);
     }
 
     #[test]
     fn a_unique_index_stays_in_force_or_the_plan_asks() {
         let sql =
             "ALTER TABLE u DROP KEY code; ALTER TABLE u MODIFY price DECIMAL(9,2); ALTER TABLE u ADD UNIQUE KEY (code)";
-        assert_eq!(planned(sql).passes.len(), 1);
+        assert_eq!(planned(sql, &[]).passes.len(), 1);
         let interrupted =
             sql.replace("ALTER TABLE u MODIFY", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE u MODIFY");
-        assert_eq!(planned(&interrupted).statements[0].open, ["unique-key-gap"]);
+        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["unique-key-gap"]);
+    }
+
+    #[test]
+    fn ddl_that_can_hang_the_cluster_is_named_and_gets_no_shadow_table() {
+        let warns = |version, sql| {
+            planned_on(version, sql, &[]).statements[0].reasons.iter().any(|it| it.code == "parent-hang")
+        };
+        assert!(warns("10.11.18", "ALTER TABLE p ADD n INT") && warns("11.8.9", "RENAME TABLE p TO q"));
+        assert!(!warns("10.11.19", "ALTER TABLE p ADD n INT") && !warns("10.11.18", "ALTER TABLE c ADD n INT"));
+        let copy = |table| planned_on("10.11.18", &format!("ALTER TABLE {table} MODIFY price DECIMAL(12,1)"), &[]);
+        assert_eq!(swaps(&copy("u")), [["u"]]);
+        assert!(copy("p").statements[0].why().contains("can hang the cluster"));
+    }
+
+    #[test]
+    fn forbidding_pt_osc_forbids_both_copies() {
+        for forbidden in [Strategy::PtOsc, Strategy::ShadowTable] {
+            let plan = planned("ALTER TABLE p MODIFY price DECIMAL(12,1)", &[forbidden]);
+            assert_eq!(plan.statements[0].method, Method::Refuse);
+        }
     }
 
     #[test]
@@ -296,7 +324,7 @@ mod tests {
             ("ALTER TABLE p MODIFY price DECIMAL(9,2), RENAME TO q", "renames the table"),
             ("ALTER TABLE p MODIFY price BIT(9)", "Only ALTER TABLE itself"),
         ] {
-            let statement = &planned(sql).statements[0];
+            let statement = &planned(sql, &[]).statements[0];
             assert_eq!(statement.method, Method::Refuse, "{sql}");
             assert!(statement.why().contains(why), "{sql}: {}", statement.why());
         }

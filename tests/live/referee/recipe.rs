@@ -25,7 +25,7 @@ const PT_OSC: Method = Method { name: "pt-osc", ..SHADOW_TABLE };
 const PARTS: Method = Method { name: "parts", policy: &[TINY], rows: &[1200, 1200, 1200, 1600, 5600] };
 
 /// Seeds take these in turn. The cheap ones come more often.
-const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &NEW_COLUMN, &TOI, &PT_OSC, &RSU, &TOI, &PARTS];
+const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &NEW_COLUMN, &TOI, &SHADOW_TABLE, &RSU, &TOI, &PARTS];
 
 impl Method {
     /// The method that `--method` forces under this name.

@@ -4,17 +4,21 @@ mod shop;
 mod tripwire;
 
 use libtest_mimic::Trial;
+use mysql_async::Error;
+use mysql_async::prelude::Queryable;
+use tokio::task::JoinSet;
 
 use self::shop::{Shop, WIDEN};
 use self::tripwire::{End, NewSteps, Tripwire};
 use crate::running::assert_equal;
-use crate::support::{database, schema, shared, trial};
+use crate::support::{caught_up, database, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("shadow_table::a_family_is_swapped_under_writes", a_family_is_swapped_under_writes),
         trial("shadow_table::resumed_after_a_kill_at_every_step", resumed_after_a_kill_at_every_step),
         trial("shadow_table::aborted_after_a_kill_at_every_step", aborted_after_a_kill_at_every_step),
+        trial("shadow_table::updates_of_a_child_do_not_hang_the_cluster", updates_of_a_child_do_not_hang_the_cluster),
         trial("shadow_table::nothing_is_cut_and_no_id_comes_twice", nothing_is_cut_and_no_id_comes_twice),
         trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
@@ -80,6 +84,38 @@ async fn aborted_after_a_kill_at_every_step() -> Result<(), String> {
     assert!(steps.count() > 30, "{} kills", steps.count());
     wire.finish(&["resume"]).await;
     shop.close(WIDEN).await;
+    Ok(())
+}
+
+/// Such an update names no row of the parent, so only the RENAME's own certification keys keep appliers behind it.
+async fn updates_of_a_child_do_not_hang_the_cluster() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "st_hang").await;
+    let tables = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1); \
+        CREATE TABLE c (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES p (id)); \
+        INSERT INTO c SELECT seq, 1, 0 FROM seq_0_to_2";
+    sandbox.nodes()[0].execute_in("st_hang", tables).await.unwrap();
+    let mut clients = JoinSet::new();
+    for (id, node) in sandbox.nodes().iter().enumerate() {
+        caught_up(node).await;
+        let mut conn = node.connect().await.unwrap();
+        clients.spawn(async move {
+            loop {
+                let updated = conn.query_drop(format!("UPDATE st_hang.c SET n = n + 1 WHERE id = {id}")).await;
+                assert!(
+                    updated.is_ok() || matches!(&updated, Err(Error::Server(it)) if it.code == 1213),
+                    "{updated:?}"
+                );
+            }
+        });
+    }
+    let wire = Tripwire::before(&sandbox).await;
+    for column in ["a", "b", "c"] {
+        wire.finish(&apply("st_hang", &format!("ALTER TABLE p ADD {column} INT"))).await;
+    }
+    assert!(clients.try_join_next().is_none(), "a client has got an error");
+    clients.shutdown().await;
+    assert!(assert_equal(&sandbox, "st_hang.p").await.contains("c int"));
     Ok(())
 }
 

@@ -24,7 +24,7 @@ const TABLES: &str = "
         CONSTRAINT orders_coupon FOREIGN KEY (coupon) REFERENCES coupon (id),
         CONSTRAINT orders_replaces FOREIGN KEY (replaces) REFERENCES orders (code) ON DELETE SET NULL,
         CONSTRAINT not_negative CHECK (total >= 0));
-    CREATE TABLE item (order_id INT PRIMARY KEY, sku INT NOT NULL,
+    CREATE TABLE item (order_id INT PRIMARY KEY, sku INT NOT NULL, amount INT NOT NULL DEFAULT 0,
         CONSTRAINT item_order FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE CASCADE,
         CONSTRAINT item_product FOREIGN KEY (sku) REFERENCES product (sku) ON UPDATE CASCADE);
     CREATE TABLE label (id INT PRIMARY KEY, code INT NOT NULL,
@@ -35,7 +35,7 @@ const TABLES: &str = "
     INSERT INTO product SELECT seq FROM seq_0_to_1499;
     INSERT INTO orders (id, customer, coupon, code, total) SELECT seq, seq, seq, seq, seq / 4 FROM seq_3_to_1499;
     UPDATE orders SET replaces = code - 3 WHERE id > 5 AND id % 5 = 0;
-    INSERT INTO item SELECT seq, seq FROM seq_3_to_1499;
+    INSERT INTO item (order_id, sku) SELECT seq, seq FROM seq_3_to_1499;
     INSERT INTO label SELECT seq, seq FROM seq_3_to_1499;
     CREATE TRIGGER z_counts BEFORE UPDATE ON orders FOR EACH ROW SET NEW.version = OLD.version + 1;
     CREATE TRIGGER y_first AFTER UPDATE ON orders FOR EACH ROW INSERT INTO audit VALUES (NEW.id, NEW.version, 'a');
@@ -55,8 +55,9 @@ fn round(client: usize, number: usize) -> Vec<(String, Option<u16>)> {
     let (new, [a, b, c, d, e]) = (100_000 + 3 * number + client, [0, 1, 2, 3, 4].map(old));
     let valid = [
         format!("INSERT INTO orders (id, customer, code) VALUES ({new}, {client}, {new})"),
-        format!("INSERT INTO item VALUES ({new}, {client})"),
+        format!("INSERT INTO item (order_id, sku) VALUES ({new}, {client})"),
         format!("UPDATE orders SET total = total + 1 WHERE id = {a}"),
+        format!("UPDATE item SET amount = amount + 1 WHERE order_id = {a}"),
         format!("UPDATE orders SET code = -code WHERE id = {b} AND id % 5 <> 2"),
         format!("DELETE FROM customer WHERE id = {c}"),
         format!("UPDATE orders SET coupon = NULL WHERE id = {d}"),
@@ -66,7 +67,7 @@ fn round(client: usize, number: usize) -> Vec<(String, Option<u16>)> {
         format!("DELETE FROM product WHERE sku = -{e}"),
     ];
     let invalid = [
-        (format!("INSERT INTO item VALUES (-1 - {client}, {client})"), 1452),
+        (format!("INSERT INTO item (order_id, sku) VALUES (-1 - {client}, {client})"), 1452),
         (format!("INSERT INTO label VALUES (-1 - {client}, 999999)"), 1452),
         (format!("UPDATE orders SET coupon = -1 WHERE id = {new}"), 1452),
         (format!("UPDATE orders SET replaces = 999999 WHERE id = {new}"), 1452),

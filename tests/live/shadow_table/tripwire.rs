@@ -18,7 +18,7 @@ const STEPS: [&str; 9] = [
     "CREATE TABLE `",
     "CREATE OR REPLACE",
     "ALTER TABLE `",
-    "RENAME TABLE `",
+    "RENAME TABLE ",
     "DROP TABLE IF EXISTS `",
     "DROP TRIGGER",
     "ANALYZE TABLE `",

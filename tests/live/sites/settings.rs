@@ -6,7 +6,7 @@ use libtest_mimic::Trial;
 use super::methods::{CHANGES, Terms, ends_well, load, more_writes, tables};
 use super::{Outcome, WIDER, config, killed_after_the_first_node, says, schema, site};
 use crate::referee::servers::mariadb;
-use crate::support::trial;
+use crate::support::{caught_up, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -89,6 +89,7 @@ async fn leftovers() -> Outcome {
     let (nodes, config) = (sandbox.nodes(), config(&sandbox, ""));
     let guard = "SET wsrep_on = OFF, sql_log_bin = 0; CREATE TRIGGER app.galera_schema_guard_0a_1 BEFORE INSERT ON app.kinds \
                  FOR EACH ROW SIGNAL SQLSTATE '45000'";
+    caught_up(&nodes[2]).await;
     nodes[2].execute(guard).await?;
     nodes[0].execute("ALTER TABLE app.kinds ADD galera_schema_new_1 INT INVISIBLE").await?;
     // No run has these digits, so it is somebody's own table.

@@ -72,7 +72,8 @@ const QUICK: &[&str] = &[
     "resume::toi_killed",
     "rows::a_refused_row_change_leaves_nothing",
     "rows::each_row_changes_once_*",
-    "shadow_table::nothing_is_cut_*",
+    "shadow_table::a_family_*",
+    "shadow_table::updates_of_a_child_*",
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
     "verify::every_kind_of_difference_is_found_and_repaired",
@@ -91,7 +92,6 @@ const SEARCH: &[&str] = &[
     "oracle::newest_servers::*",
     "oracle::next_series::*",
     "referee::first_seeds_*",
-    "shadow_table::a_family_*",
     "shadow_table::aborted_*",
     "shadow_table::resumed_*",
 ];

@@ -32,6 +32,10 @@ const FILE: &str = include_str!("../../../../fixtures/demo.sql");
 /// That rebuild, the plain way.
 const REBUILD: &str = "ALTER TABLE orders FORCE";
 const DATABASE: &str = "app";
+/// Gives the orders their parents. The rows fit by construction, so the foreign key is added without a check.
+const CUSTOMERS: &str = "CREATE TABLE customers (id INT UNSIGNED NOT NULL PRIMARY KEY); \
+    INSERT INTO customers SELECT seq FROM seq_0_to_49999; SET foreign_key_checks = 0; \
+    ALTER TABLE orders ADD CONSTRAINT orders_customer FOREIGN KEY (customer) REFERENCES customers (id)";
 /// How long the idle cluster is measured: about as long as a roll, for a longest gap grows with the time.
 const IDLE: Duration = Duration::from_secs(10);
 /// What a picture shows before and after.
@@ -153,6 +157,7 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
     let first = &sandbox.nodes()[0];
     prepare(sandbox, DATABASE, clients).await?;
     fill(sandbox, DATABASE, rows, |_| ()).await?;
+    first.execute_in(DATABASE, CUSTOMERS).await?;
     for node in sandbox.nodes() {
         // Statistics decide what the plan expects a rebuild to cost; they are each node's own.
         node.execute(&format!("analyze local table `{DATABASE}`.orders")).await?;

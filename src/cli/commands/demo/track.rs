@@ -147,7 +147,10 @@ impl<S: EventSink> EventSink for Track<'_, S> {
                 }
             }
             Event::Settling { seconds, .. } => self.settles.push(((self.now)(), *seconds)),
-            Event::ToiSent { statement, .. } => self.toi = Some((*statement, (self.now)())),
+            // A swap's time counts from the start of its backfill.
+            Event::ToiSent { statement, .. } | Event::RowsStarted { statement, .. } => {
+                self.toi.get_or_insert((*statement, (self.now)()));
+            }
             Event::ToiFinished { seconds, .. } => {
                 if let Some((statement, from)) = self.toi.take() {
                     let cycle = Cycle { statement, from, to: (self.now)(), ddl: *seconds, ..Cycle::default() };

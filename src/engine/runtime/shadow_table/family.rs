@@ -23,9 +23,8 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) 
             _ => Ok(None),
         };
         if let Ok(Some(sql)) = connector.observe(node, whole).await {
-            let text = format!(
-                "Change both sides in one migration. With --method shadow-table the foreign keys stay in force: {sql}"
-            );
+            let text =
+                format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
             planned.alternatives.insert(0, Reason::new("change-together", text));
         }
     }

@@ -39,7 +39,10 @@ fn lacking(shadow: &ShadowTable, facts: &NodeFacts) -> Option<String> {
     }
     let beside = ["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "SELECT", "TRIGGER", "UPDATE"];
     let mut needed = beside.map(|privilege| (privilege, Level::Database(shadow.table.database.clone()))).to_vec();
-    needed.extend(shadow.children.iter().map(|child| ("ALTER", Level::Table(child.clone()))));
+    for child in &shadow.children {
+        // The swap names each child as the target of a rename.
+        needed.extend(["ALTER", "CREATE", "INSERT"].map(|privilege| (privilege, Level::Table(child.clone()))));
+    }
     // Triggers are made on each node outside of replication, and keep their definers.
     needed.extend(["SUPER", "SET USER"].map(|privilege| (privilege, Level::Everything)));
     needed.extend(facts.is_on("read_only").then_some(("READ_ONLY ADMIN", Level::Everything)));

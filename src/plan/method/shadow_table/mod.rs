@@ -77,6 +77,11 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "_draft")
     }
 
+    /// A name that no table keeps beyond one statement.
+    pub(crate) fn absent(&self) -> TableName {
+        shadow_name(&self.table, &self.tag, "_absent")
+    }
+
     /// The original table's name after the swap.
     pub(crate) fn old(&self) -> TableName {
         TableName::new(&self.table.database, format!("{OLD_TABLE_PREFIX}{}", self.tag))

@@ -279,14 +279,14 @@ impl RowSql<'_> {
             // Without its shadow table (error 1146) a trigger does nothing, so one statement starts or ends all mirrors at once.
             body: format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END; {body} END"),
         };
-        // The replay of a backfill sets its columns to NULL (error 1048), and fills them again in the same transaction.
-        let replay = format!("DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF;");
+        // The replay of a backfill sets its columns to NULL (error 1048), and fills them again in the same transaction. The
+        // handler stands around the UPDATE alone, because it would also catch the warning 1048 of INSERT IGNORE.
+        let update = format!(
+            "BEGIN DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF; {in_zone}{update}; END"
+        );
         vec![
             mirror("INSERT", format!("{in_zone}{};", insert("INSERT", "NEW"))),
-            mirror(
-                "UPDATE",
-                format!("{replay} IF NOT {is_untouched} THEN {in_zone}{old_row}; {in_zone}{update}; END IF;"),
-            ),
+            mirror("UPDATE", format!("IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;")),
             mirror("DELETE", format!("{in_zone}{old_row}; {in_zone}{delete};")),
         ]
     }

@@ -10,7 +10,6 @@ use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
-use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
 use crate::run::{Fault, FaultKind};
 
@@ -137,10 +136,10 @@ impl ShadowTableDriver<'_> {
         triggers::make_mirrors(&mut cx.nodes, table, &self.setup(table)).await?;
         // The table itself is renamed there and back. That makes certification refuse every transaction that wrote to it before
         // the mirror began, and has not committed yet.
-        let (live, aside) = (table.table.quoted(), format!("{}_start", table.shadow().table));
-        let aside = TableName::new(&table.table.database, aside).quoted();
-        let (draft, shadow) = (table.draft().quoted(), table.shadow().quoted());
-        self.send(cx, format!("RENAME TABLE {live} TO {aside}, {aside} TO {live}, {draft} TO {shadow}"), "").await
+        let live = &table.table;
+        let pairs = [(live.clone(), table.absent()), (table.absent(), live.clone()), (table.draft(), table.shadow())];
+        let start = self.rename(cx, &pairs).await?;
+        self.send(cx, start, "").await
     }
 
     async fn backfill_and_compare(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {

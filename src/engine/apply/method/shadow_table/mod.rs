@@ -6,6 +6,7 @@
 mod backfill;
 mod foreign_keys;
 mod handover;
+mod rename;
 mod swap;
 mod triggers;
 

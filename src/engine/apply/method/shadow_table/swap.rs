@@ -50,11 +50,8 @@ impl ShadowTableDriver<'_> {
         for table in self.tables {
             self.relink(cx, &table.table, &table.restricting, &retired(table)).await?;
         }
-        let rename = |table: &ShadowTable| {
-            let (live, old, shadow) = (table.table.quoted(), table.old().quoted(), table.shadow().quoted());
-            format!("{live} TO {old}, {shadow} TO {live}")
-        };
-        let swap = format!("RENAME TABLE {}", self.tables.iter().map(rename).collect::<Vec<_>>().join(", "));
+        let pairs = |table: &ShadowTable| [(table.table.clone(), table.old()), (table.shadow(), table.table.clone())];
+        let swap = self.rename(cx, &self.tables.iter().flat_map(pairs).collect::<Vec<_>>()).await?;
         let swapped = match self.replay_for_swap(cx).await {
             Some(failure) => failure,
             None => toi::send(cx, self.statement.index, swap, "").await,
@@ -94,6 +91,13 @@ impl ShadowTableDriver<'_> {
     }
 
     async fn finish(&self, cx: &mut Context<'_>, handover: Handover) -> Result<(), Halt> {
+        for table in self.tables {
+            // The swap says IF EXISTS, so it passes over a shadow table that somebody has dropped at the last moment.
+            if on_nodes(&mut cx.nodes, &table.table).await? < cx.nodes.len() {
+                let text = format!("A node lacks {} after the swap. Its rows are in {}.", table.table, table.old());
+                return Err(Fault::new(FaultKind::Unknown, text).into());
+            }
+        }
         self.save_handover(cx, Some(&handover)).await?;
         self.release_parents(cx).await;
         for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers).rev() {

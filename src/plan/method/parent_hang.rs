@@ -1,0 +1,53 @@
+//! A server bug by which DDL on the parent of a foreign key hangs the cluster (docs/reliability.md).
+//!
+//! InnoDB locks the children of a table that it alters or renames. Unless the statement's certification keys name them too, an
+//! applier thread may begin a later write set on a child meanwhile. Each then waits for the other, for ever.
+
+use crate::ddl::Reason;
+use crate::ddl::ast::Kind;
+use crate::plan::facts::TableName;
+use crate::plan::{Analysis, Method, Situation};
+use crate::sql::ServerVersion;
+
+/// The reason code of the warning.
+pub(crate) const PARENT_HANG: &str = "parent-hang";
+
+/// The first releases in which ALTER TABLE is safe. RENAME TABLE is not safe in any.
+const ALTER_IS_FIXED: [ServerVersion; 4] = [
+    ServerVersion::new(10, 11, 19),
+    ServerVersion::new(11, 4, 13),
+    ServerVersion::new(11, 8, 9),
+    ServerVersion::new(12, 3, 3),
+];
+
+/// Warns of a statement that meets the bug when it runs by `method`.
+pub(crate) fn warning(analysis: &Analysis, method: Method, situation: &Situation<'_>) -> Option<Reason> {
+    let hang = hang(analysis, situation).filter(|_| matches!(method, Method::Toi | Method::ShadowColumn))?;
+    let instead = match has_alter_fix(situation) {
+        true => "write ALTER TABLE .. RENAME TO",
+        false => "upgrade the servers first",
+    };
+    Some(Reason::new(PARENT_HANG, format!("{hang} Pause these writes, or {instead}.")))
+}
+
+/// A sentence on how the statement can hang the cluster in TOI; `None` if it cannot.
+pub(super) fn hang(analysis: &Analysis, situation: &Situation<'_>) -> Option<String> {
+    let (verb, servers) = match analysis.effect.kind {
+        Kind::RenameTable => ("RENAME TABLE", String::new()),
+        Kind::AlterTable if !has_alter_fix(situation) => {
+            let [first, second, third, last] = ALTER_IS_FIXED;
+            ("ALTER TABLE", format!(" MariaDB {first}, {second}, {third} and {last} have the fix."))
+        }
+        _ => return None,
+    };
+    let tables = &analysis.effect.tables;
+    let child_of = |parent: &TableName| situation.sizes.get(parent)?.referred_by.iter().find(|it| !tables.contains(it));
+    let (parent, child) = tables.iter().find_map(|parent| Some((parent, child_of(parent)?)))?;
+    Some(format!(
+        "By a server bug, {verb} on {parent} can hang the cluster while clients update its child {child}.{servers}"
+    ))
+}
+
+fn has_alter_fix(situation: &Situation<'_>) -> bool {
+    situation.server_version.parse().is_ok_and(|version: ServerVersion| version.has_fix(&ALTER_IS_FIXED))
+}
