@@ -4,7 +4,7 @@
 //! - the statement changes one table, and has no LIMIT, ORDER BY, GROUP BY, DISTINCT, aggregate or derived table: each of these looks
 //!   at several rows at once ([`insert`], [`update`], [`delete`]);
 //! - every word of it is understood, and every function is a built-in one that looks at its arguments only ([`listed`]);
-//! - it does not read the table that it changes ([`super::Change::reads_its_own`]);
+//! - it does not read the table that it changes ([`super::Change::reads_its_own`]), except as [`super::self_reads`] lists;
 //! - nothing moves a row from one part into another: neither the statement, nor ON UPDATE ([`super::parts`]), nor a trigger
 //!   ([`assigned_by_trigger`]);
 //! - where the first of two equal rows wins, the server reads the whole in the order of the key too ([`Divisible::in_order`]).
@@ -132,10 +132,18 @@ pub(crate) fn insert(insert: &Insert, each: bool) -> Result<Divisible, WhyNotDiv
 }
 
 /// The tables that an UPDATE changes, and how to chunk it.
-pub(crate) fn update(update: &Update) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
+pub(crate) fn update(
+    update: &Update,
+    has_column: &dyn Fn(&Name, &str) -> bool,
+) -> (Vec<Name>, Result<Divisible, WhyNotDivisible>) {
     let list = std::slice::from_ref(&update.table);
     let tables = joined_tables(list);
-    let sets: Vec<Name> = update.assignments.iter().flat_map(targets).map(name).collect();
+    // The server rejects a bare column that several of the tables have.
+    let qualified = |(of, column): Name| {
+        let owner = || tables.iter().find(|table| has_column(&table.name, &column))?.shown.clone();
+        (of.or_else(owner), column)
+    };
+    let sets: Vec<Name> = update.assignments.iter().flat_map(targets).map(name).map(qualified).collect();
     let set = match tables.as_slice() {
         [only] => Some(only.clone()),
         _ => sets.first().and_then(|(of, _)| one_of(&tables, of.as_deref()?)),

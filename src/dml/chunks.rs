@@ -66,6 +66,9 @@ pub struct Chunks {
     /// A further condition that every row meets unless a client has written it meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_where: Option<String>,
+    /// The statement reads other rows of the table that it changes. A trigger there could change what later chunks read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_itself: bool,
 }
 
 /// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
@@ -113,6 +116,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         stamps: on_update || table.versioning.is_some(),
         in_order: divisible.in_order,
         only_where: None,
+        reads_itself: false,
     })
 }
 
@@ -144,7 +148,9 @@ impl Chunks {
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
         let range = self.range(self.shown.as_deref(), after, last);
         let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
-        narrowed(sql, self.condition, &condition)
+        // To materialize a subquery, the server would read the whole table for each chunk.
+        let hint = if self.reads_itself { "SET STATEMENT optimizer_switch = 'materialization=off' FOR " } else { "" };
+        format!("{hint}{}", narrowed(sql, self.condition, &condition))
     }
 
     /// The statement for all rows at once.

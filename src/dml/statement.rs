@@ -72,16 +72,26 @@ impl Change {
     /// Whether a query in the statement reads the table that it changes: then each row depends on the others. Names without a
     /// database are of `database`; where that is not known, they may be of any.
     pub(crate) fn reads_its_own(&self, database: Option<&str>) -> bool {
+        self.own_reads(database) > 0
+    }
+
+    /// How often the statement names the table that it changes a second time.
+    pub(crate) fn own_reads(&self, database: Option<&str>) -> usize {
         let home = |name: &Name| name.0.as_deref().or(database).map(str::to_lowercase);
         let same = |one: &Name, other: &Name| {
             one.1.eq_ignore_ascii_case(&other.1) && home(one).zip(home(other)).is_none_or(|(one, other)| one == other)
         };
-        self.changed.iter().any(|table| self.named.iter().filter(|other| same(table, other)).count() > 1)
+        self.changed.iter().map(|table| self.named.iter().filter(|other| same(table, other)).skip(1).count()).sum()
     }
 }
 
 /// Reads a statement; `None` when it is no INSERT, UPDATE, DELETE or REPLACE that the parser knows.
 pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
+    change_among(sql, dialect, &|_, _| false)
+}
+
+/// Like [`change`]. `has_column` knows the tables, and so tells which table of a join an UPDATE means by a bare column.
+pub(crate) fn change_among(sql: &str, dialect: Dialect, has_column: &dyn Fn(&Name, &str) -> bool) -> Option<Change> {
     let sql = &*abridged(sql, dialect);
     if sets_sequence(sql, dialect) {
         return Some(Change {
@@ -108,7 +118,7 @@ pub fn change(sql: &str, dialect: Dialect) -> Option<Change> {
             let verb = if insert.replace_into { Verb::Replace } else { Verb::Insert };
             (verb, (vec![name(table)], chunkable::insert(insert, !seen.aggregates)))
         }
-        ast::Statement::Update(update) => (Verb::Update, chunkable::update(update)),
+        ast::Statement::Update(update) => (Verb::Update, chunkable::update(update, has_column)),
         ast::Statement::Delete(delete) => (Verb::Delete, chunkable::delete(delete)),
         _ => return None,
     };

@@ -12,10 +12,10 @@ use super::method::{parent_hang, swaps};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, COPY_TOOL, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed,
-    Estimate, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy,
-    Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel, StatementRole,
-    TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, seconds,
-    verify_rows,
+    Estimate, Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement,
+    Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
+    StatementRole, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds,
+    seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Moves, Reason};
@@ -39,7 +39,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     swaps::attach(shadow_tables, &mut statements);
     backfill::watches(&watching, &mut statements, situation);
     verify_rows::add(&mut statements, &to_innodb, situation);
-    let refused = statements.iter().any(|statement| statement.method == Method::Refuse);
+    let refused = statements.iter().any(|statement| statement.method() == Method::Refuse);
     Plan {
         v: 1,
         server_version: situation.server_version.to_owned(),
@@ -101,14 +101,11 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
     let split = split(&analysis, size, situation);
     let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&analysis, size));
-    let rows = analysis.backfill.rows.filter(|_| decision.method == Method::Rows).map(|rows| RowWork {
-        whole_up_to,
-        large,
-        ..rows
-    });
-    let skipping = rows.as_ref().and_then(|rows| rows.parts.as_ref()?.only_where.as_deref()).map(skips_written_rows);
+    let rows = analysis.backfill.rows.map(|rows| RowWork { whole_up_to, large, ..rows });
+    let only_where = rows.as_ref().filter(|_| decision.method == Method::Rows).and_then(|rows| rows.parts.as_ref());
+    let skipping = only_where.and_then(|parts| parts.only_where.as_deref()).map(skips_written_rows);
     let grows = analysis.job.work != WorkKind::Nothing || analysis.job.gone > 0.0;
-    let is_limited = decision.method == Method::Toi && grows && !situation.accepts(WRITE_STALL);
+    let is_limited = grows && !situation.accepts(WRITE_STALL);
     let stall_model = is_limited.then(|| StallModel { job: job_on(&analysis.job, size), memory: situation.memory });
     let mut destroys = data_loss::measured(analysis.data.destroys, situation);
     if let Some(first) = destroys.first_mut() {
@@ -141,8 +138,6 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     if roll_is_the_matter {
         reasons.extend(analysis.methods.rolling.why);
     }
-    let copy = analysis.methods.copy.and_then(Result::ok).filter(|_| decision.method == Method::PtOsc);
-    let shadow_column = analysis.methods.shadow_column.filter(|_| decision.method == Method::ShadowColumn);
     let guarded = analysis.effect.tables.first().filter(|_| decision.guarded);
     let mut guards = analysis.methods.rolling.guards;
     if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
@@ -165,11 +160,22 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         alternatives.extend(analysis.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
+    let conversion_window = analysis.methods.rolling.window.map(ConversionWindow::from);
+    // `decide` chooses a copying method only where the analysis has prepared it.
+    let execution = match (decision.method, analysis.methods.shadow_column, analysis.methods.copy) {
+        (Method::Toi, ..) => Execution::Toi { stall_model },
+        (Method::Rsu, ..) => Execution::Rsu { conversion_window, guards },
+        (Method::ShadowColumn, Some(column), _) => Execution::ShadowColumn { shadow_column: Box::new(column) },
+        (Method::ShadowTable, ..) => Execution::ShadowTable { shadow_tables: Vec::new() },
+        (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
+        (Method::Rows, ..) => Execution::Rows { rows: Box::new(rows.unwrap_or_default()) },
+        (Method::Refuse | Method::ShadowColumn | Method::PtOsc, ..) => Execution::Refuse,
+    };
     PlannedStatement {
         index: analysis.index,
-        execute: match (&copy, &shadow_column) {
-            (Some(copy), _) => copy.command(),
-            (_, Some(new)) => new.texts(),
+        execute: match &execution {
+            Execution::PtOsc { copy } => copy.command(),
+            Execution::ShadowColumn { shadow_column } => shadow_column.texts(),
             _ if analysis.role == StatementRole::Change && decision.method != Method::ShadowTable => {
                 let lifted = analysis.methods.lift_at.filter(|_| decision.method == Method::Toi);
                 lifted.map_or(analysis.judgement.execute.clone(), |at| without_limit(&analysis.judgement.execute, at))
@@ -186,32 +192,20 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         lock: analysis.judgement.lock,
         rehearsal: analysis.rehearsal,
         rsu: analysis.methods.rolling.compatibility,
-        method: decision.method,
+        execution,
         reasons,
         decided_by,
         open: decision.open,
         conditions: decision.conditions,
         alternatives,
         estimate,
-        stall_model,
         split,
         rollback: analysis.rollback,
-        conversion_window: analysis
-            .methods
-            .rolling
-            .window
-            .filter(|_| decision.method == Method::Rsu)
-            .map(ConversionWindow::from),
-        guards,
-        shadow_column,
-        shadow_tables: Vec::new(),
-        copy,
         late_checks,
         sweeps: Vec::new(),
         watches: Vec::new(),
         verify_rows: Vec::new(),
         dependents: analysis.dependents,
-        rows,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
     }
 }
@@ -281,13 +275,15 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
     let others = analysis.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
-    let divided = parts.is_some() && !lopsided;
+    let is_undermined = parts.is_some_and(|parts| parts.reads_itself) && analysis.has_triggers(situation.sizes);
+    let divided = parts.is_some() && !lopsided && !is_undermined;
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
     match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !analysis.data.fresh) {
         Some(rows) if is_large(analysis, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
             let why = match &analysis.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
+                _ if is_undermined => backfill::READS_ITSELF,
                 Some(why) => why,
                 None => "it stands between BEGIN and COMMIT",
             };

@@ -6,6 +6,7 @@ mod backfill;
 mod build;
 pub mod check;
 mod estimate;
+mod execution;
 pub mod facts;
 pub mod files;
 mod method;
@@ -51,6 +52,8 @@ pub(crate) use estimate::round_trips::add_round_trips;
 pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
+pub use execution::{ConversionWindow, Execution, GuardObject, Method, RowWork, ShadowColumn, TableGuards};
+pub(crate) use method::advice::keep_what_runs;
 pub use method::alternatives::alternatives;
 pub(crate) use method::decide::ROLL_GUARDED;
 pub(crate) use method::decide::WRITE_STALL;
@@ -62,6 +65,7 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, shell_word, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
 pub use method::shadow_table::{AlterStep, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
+pub(crate) use method::swaps::CHANGE_TOGETHER;
 pub(crate) use method::temporary_names::{GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX};
 pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
@@ -77,9 +81,8 @@ pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
 pub use seal::FORMAT;
 pub use situation::Situation;
 pub use types::{
-    Basis, ConversionWindow, Deletion, Dependent, Destroyed, Estimate, GuardObject, Idempotence, Keeps, LeftTable,
-    Method, Override, Pass, Plan, PlannedStatement, Replay, ReplayedUpdate, RowWork, ScratchResult, ServerChoice,
-    SessionStep, ShadowColumn, Split, SplitStatement, StatementEffect, StatementSource, Sweep, TableGuards, Watch,
-    Writer,
+    Basis, Deletion, Dependent, Destroyed, Estimate, Idempotence, Keeps, LeftTable, Override, Pass, Plan,
+    PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,
+    StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
 pub use writer::Failover;

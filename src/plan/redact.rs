@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Plan, PlannedStatement, Watch};
+use super::{Execution, Plan, PlannedStatement, Watch};
 use crate::ddl::Reason;
 use crate::ddl::ast::ClauseSummary;
 use crate::sql::{may_hold_secret, without_secrets};
@@ -27,7 +27,7 @@ impl Plan {
             }
             statement.destroys.iter_mut().filter_map(|destroyed| destroyed.loss.keep.as_mut()).for_each(hide);
             // The copy request and the split repeat the statement's clauses, secrets included.
-            statement.copy = None;
+            forget_clauses(&mut statement.execution);
             statement.split = None;
         }
         for statement in &mut plan.statements {
@@ -36,7 +36,7 @@ impl Plan {
                 .chain(&mut statement.source.session)
                 .chain(&mut statement.source.written)
                 .chain(replayed(&mut statement.watches))
-                .chain(statement.shadow_tables.iter_mut().flat_map(|table| &mut table.alters))
+                .chain(alters(&mut statement.execution))
                 .for_each(hide);
         }
         plan.hide_basis();
@@ -58,11 +58,7 @@ impl Plan {
             for destroyed in &mut statement.destroys {
                 destroyed.loss.keep = None;
             }
-            if let Some(copy) = &mut statement.copy {
-                // Cleaning up after a copy does not need its clauses or queries.
-                copy.alter.clear();
-                copy.guards.clear();
-            }
+            forget_clauses(&mut statement.execution);
             if let Some(way) = &mut statement.rollback {
                 way.sql = None;
             }
@@ -73,7 +69,7 @@ impl Plan {
             // Blank these texts instead of removing them, so that a resumed run stops where it needs one.
             let texts =
                 statement.source.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
-            let texts = texts.chain(statement.shadow_tables.iter_mut().flat_map(|table| &mut table.alters));
+            let texts = texts.chain(alters(&mut statement.execution));
             texts.filter(|sql| may_hold_secret(sql)).for_each(String::clear);
         }
         plan.hide_basis();
@@ -83,6 +79,21 @@ impl Plan {
     fn hide_basis(&mut self) {
         self.basis.iter_mut().flat_map(|basis| basis.parts.values_mut()).for_each(hide);
     }
+}
+
+/// Removes the clauses and queries from a request to pt-osc. Cleaning up after the copy needs neither.
+fn forget_clauses(execution: &mut Execution) {
+    if let Execution::PtOsc { copy } = execution {
+        copy.alter.clear();
+        copy.guards.clear();
+    }
+}
+
+/// The statements that give shadow tables their definitions.
+fn alters(execution: &mut Execution) -> impl Iterator<Item = &mut String> {
+    let tables =
+        if let Execution::ShadowTable { shadow_tables } = execution { &mut shadow_tables[..] } else { &mut [] };
+    tables.iter_mut().flat_map(|table| &mut table.alters)
 }
 
 fn has_secret(statement: &PlannedStatement) -> bool {

@@ -53,7 +53,7 @@ impl SavedPlan {
             changes.push(OTHER_PASSES.to_owned());
         }
         let has_other_method =
-            |now: &&PlannedStatement| self.plan.statement(now.index).is_some_and(|then| then.method != now.method);
+            |now: &&PlannedStatement| self.plan.statement(now.index).is_some_and(|then| then.method() != now.method());
         let today = today.shown();
         let changed = today.statements.iter().filter(has_other_method);
         changes.extend(changed.map(|statement| format!("Statement {} today: {}", statement.index, statement.why())));
@@ -81,17 +81,17 @@ const OTHER_PASSES: &str = "The statements would now be grouped or run in anothe
 /// What a run does for a statement, as named texts for comparison. Explanations are left out, because each release has its own.
 fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     let or_none = |text: Option<String>| text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned());
-    let guards = statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));
+    let guards = statement.guards().into_iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));
     let watches = statement.watches.iter().flat_map(|watch| &watch.triggers);
     let triggers: Vec<&str> = guards.chain(watches).map(|trigger| trigger.create.as_str()).collect();
     let sweeps: Vec<&str> = statement.sweeps.iter().map(|sweep| sweep.sql.as_str()).collect();
     [
-        ("method", statement.method.name().to_owned()),
+        ("method", statement.method().name().to_owned()),
         ("text", statement.execute.clone()),
         ("database", or_none(statement.source.database.clone())),
         ("triggers", or_none(Some(triggers.join("; ")))),
         ("repeated backfill", or_none(Some(sweeps.join("; ")))),
-        ("conversion window", or_none(statement.conversion_window.as_ref().map(|window| window.setting.clone()))),
+        ("conversion window", or_none(statement.conversion_window().map(|window| window.setting.clone()))),
         ("rollback", or_none(statement.rollback.as_ref().and_then(|rollback| rollback.sql.clone()))),
     ]
 }

@@ -7,56 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
 use super::files::planned::PlannedFiles;
-use super::{LateCheck, Need, Policy, Rates, ShadowTable, StallModel, TableCopy};
+use super::{
+    ConversionWindow, Execution, GuardObject, LateCheck, Method, Need, Policy, Rates, RowWork, ShadowColumn,
+    ShadowTable, StallModel, TableCopy, TableGuards,
+};
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
-use crate::dml::{Chunks, Routine};
+use crate::dml::Chunks;
 use crate::migration::FileSummary;
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
-
-/// How a statement reaches the nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Method {
-    /// Total Order Isolation: everywhere at the same point of the replication order.
-    Toi,
-    /// Rolling Schema Upgrade: node by node, out of the load balancer.
-    Rsu,
-    /// A column is filled beside the old one, and takes its name everywhere at once.
-    #[serde(rename = "NEW-COLUMN")]
-    ShadowColumn,
-    /// A second table is filled beside the old one, and takes its name everywhere at once.
-    #[serde(rename = "SHADOW-TABLE")]
-    ShadowTable,
-    /// Percona Toolkit's pt-online-schema-change copies the table, and the run swaps the copy in.
-    #[serde(rename = "PT-OSC")]
-    PtOsc,
-    /// Rows change on one node in service, in transactions that run exactly once.
-    Rows,
-    /// There is no acceptable way under the policy.
-    Refuse,
-}
-
-impl Method {
-    /// The method's name as plans print it.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Toi => "TOI",
-            Self::Rsu => "RSU",
-            Self::ShadowColumn => "NEW-COLUMN",
-            Self::ShadowTable => "SHADOW-TABLE",
-            Self::PtOsc => "PT-OSC",
-            Self::Rows => "ROWS",
-            Self::Refuse => "REFUSE",
-        }
-    }
-
-    /// Whether the method copies rows online, and then swaps the copy in with one statement.
-    pub(crate) const fn swaps(self) -> bool {
-        matches!(self, Self::ShadowColumn | Self::ShadowTable | Self::PtOsc)
-    }
-}
 
 /// What a statement is expected to cost. Seconds and bytes; `None` where nothing is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -105,21 +65,6 @@ pub struct Split {
     pub whole_stall_seconds: Option<f64>,
 }
 
-/// A temporary `slave_type_conversions` on all nodes, without which rows could not cross between the schemas.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConversionWindow {
-    /// The value that the roll sets on every node, and restores.
-    pub setting: String,
-    /// Queries that return a row as soon as some value no longer fits the old type.
-    pub guards: Vec<String>,
-}
-
-impl From<ddl::Window> for ConversionWindow {
-    fn from(window: ddl::Window) -> Self {
-        Self { setting: window.setting.to_owned(), guards: window.guards }
-    }
-}
-
 /// An UPDATE that repeats a backfill over the whole table, changing only the rows that are out of date. Found only in stored
 /// plans of format 2.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,34 +88,6 @@ pub struct SessionStep {
     /// The step has the same effect whenever it runs, so a new session replays it. The results of other steps are saved instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub constant: bool,
-}
-
-/// The SQL that changes columns by shadow columns: add them, backfill them, swap the names, drop the old ones.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShadowColumn {
-    pub table: TableName,
-    /// The first of the columns that change.
-    pub column: String,
-    /// The hidden column beside `column`. It is the new column until the names are swapped, and the old one afterwards.
-    pub hidden: String,
-    /// The statement that adds the hidden columns.
-    pub add: String,
-    /// The triggers that keep the hidden columns in sync with the originals.
-    pub triggers: Vec<GuardObject>,
-    /// The backfill: an UPDATE of the rows whose hidden columns are out of sync.
-    pub fill: String,
-    /// How the backfill is chunked.
-    pub parts: Chunks,
-    /// The statement that swaps the names of the old and the new columns.
-    pub swap: String,
-    /// The statement that drops the hidden columns.
-    pub drop: String,
-    /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub irregular: Vec<LateCheck>,
-    /// The row check before the swap, for rows whose hidden columns differ from what ALTER TABLE would store.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proof: Option<LateCheck>,
 }
 
 /// A table with the hash of the definition that a statement left in the rehearsal.
@@ -280,7 +197,8 @@ pub struct PlannedStatement {
     pub rehearsal: ScratchResult,
     /// Whether old and new schema can live side by side.
     pub rsu: Compatibility,
-    pub method: Method,
+    #[serde(flatten)]
+    pub execution: Execution,
     /// Notes on the statement and the choice of its method, most important first.
     pub reasons: Vec<Reason>,
     /// The codes of those reasons that decided on the method.
@@ -304,18 +222,9 @@ pub struct PlannedStatement {
     #[serde(flatten)]
     pub idempotence: Idempotence,
     pub estimate: Estimate,
-    /// For a statement in TOI whose stall grows with its table: what the run needs to estimate it again, just before it is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stall_model: Option<StallModel>,
     /// The statement's inverse.
     #[serde(rename = "way_back", default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<ddl::Rollback>,
-    /// The conversion window that a roll of this statement needs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub conversion_window: Option<ConversionWindow>,
-    /// The triggers that enforce the conditions of RSU.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub guards: Option<TableGuards>,
     /// The row checks that run just before the statement, because its rows can change after planning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
@@ -332,24 +241,52 @@ pub struct PlannedStatement {
     /// Views, triggers, routines and events that the statement breaks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependents: Vec<Dependent>,
-    /// The transaction and chunks of a row change, where the method is ROWS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rows: Option<RowWork>,
     /// The statement changes nothing on the cluster: it only sets up the session, or is skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
-    /// The SQL of the shadow-column method, where that is chosen.
-    #[serde(rename = "new_column", default, skip_serializing_if = "Option::is_none")]
-    pub shadow_column: Option<ShadowColumn>,
-    /// The shadow tables of a swap, on its first statement. The other statements of that swap have the method and no tables.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shadow_tables: Vec<ShadowTable>,
-    /// The request for pt-online-schema-change, where that method is chosen.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub copy: Option<TableCopy>,
 }
 
 impl PlannedStatement {
+    pub const fn method(&self) -> Method {
+        match self.execution {
+            Execution::Toi { .. } => Method::Toi,
+            Execution::Rsu { .. } => Method::Rsu,
+            Execution::ShadowColumn { .. } => Method::ShadowColumn,
+            Execution::ShadowTable { .. } => Method::ShadowTable,
+            Execution::PtOsc { .. } => Method::PtOsc,
+            Execution::Rows { .. } => Method::Rows,
+            Execution::Refuse => Method::Refuse,
+        }
+    }
+
+    pub(crate) fn stall_model(&self) -> Option<StallModel> {
+        if let Execution::Toi { stall_model } = &self.execution { *stall_model } else { None }
+    }
+
+    pub(crate) fn conversion_window(&self) -> Option<&ConversionWindow> {
+        if let Execution::Rsu { conversion_window, .. } = &self.execution { conversion_window.as_ref() } else { None }
+    }
+
+    pub(crate) fn guards(&self) -> Option<&TableGuards> {
+        if let Execution::Rsu { guards, .. } = &self.execution { guards.as_ref() } else { None }
+    }
+
+    pub(crate) fn shadow_column(&self) -> Option<&ShadowColumn> {
+        if let Execution::ShadowColumn { shadow_column } = &self.execution { Some(shadow_column) } else { None }
+    }
+
+    pub(crate) fn shadow_tables(&self) -> &[ShadowTable] {
+        if let Execution::ShadowTable { shadow_tables } = &self.execution { shadow_tables } else { &[] }
+    }
+
+    pub(crate) fn copy(&self) -> Option<&TableCopy> {
+        if let Execution::PtOsc { copy } = &self.execution { Some(copy) } else { None }
+    }
+
+    pub(crate) fn rows(&self) -> Option<&RowWork> {
+        if let Execution::Rows { rows } = &self.execution { Some(rows) } else { None }
+    }
+
     /// Whether the statement changes schema or rows, unlike a session setting or a skipped statement.
     pub(crate) fn touches_cluster(&self) -> bool {
         !self.idle
@@ -506,7 +443,7 @@ impl Plan {
     }
 
     pub(crate) fn refused(&self) -> impl Iterator<Item = &PlannedStatement> {
-        self.statements.iter().filter(|statement| statement.method == Method::Refuse)
+        self.statements.iter().filter(|statement| statement.method() == Method::Refuse)
     }
 
     pub(crate) fn accepts(&self, code: &str) -> bool {
@@ -527,11 +464,11 @@ impl Plan {
     /// it expects them to cost.
     pub(crate) fn does_the_same(&self, other: &Self) -> bool {
         let same = |(one, other): (&PlannedStatement, &PlannedStatement)| {
-            (&one.source.sql, &one.execute, one.method) == (&other.source.sql, &other.execute, other.method)
+            (&one.source.sql, &one.execute, one.method()) == (&other.source.sql, &other.execute, other.method())
                 && one.source.database == other.source.database
-                && (&one.conversion_window, &one.guards) == (&other.conversion_window, &other.guards)
-                && (&one.copy, &one.rollback) == (&other.copy, &other.rollback)
-                && one.shadow_tables == other.shadow_tables
+                && (one.conversion_window(), one.guards()) == (other.conversion_window(), other.guards())
+                && (one.copy(), &one.rollback) == (other.copy(), &other.rollback)
+                && one.shadow_tables() == other.shadow_tables()
         };
         self.passes == other.passes
             && self.statements.len() == other.statements.len()
@@ -553,7 +490,7 @@ pub struct Basis {
 }
 
 /// The override that `--method` gives.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Override {
     /// The plan chooses.
@@ -594,30 +531,6 @@ pub struct Dependent {
     /// For a trigger: the writes that fail with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stops: Option<String>,
-}
-
-/// The triggers that one statement needs while nodes hold different schemas, and the tables that these need.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TableGuards {
-    /// The table that the statement changes.
-    pub table: TableName,
-    /// Helper tables in the journal's database. They are created before the triggers, and dropped after them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub tables: Vec<GuardObject>,
-    /// The triggers that all nodes get before the first one changes.
-    pub triggers: Vec<GuardObject>,
-    /// The triggers that a node gets only after its own change, because they name what only the new schema has.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub local: Vec<GuardObject>,
-}
-
-/// A temporary trigger or helper table that the run creates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GuardObject {
-    pub database: String,
-    pub name: String,
-    /// The CREATE statement, which also works if the object exists.
-    pub create: String,
 }
 
 /// A column or a table that a statement drops and that is kept.
@@ -662,50 +575,6 @@ pub struct ServerChoice {
     pub algorithm: Algorithm,
     /// The weakest lock that the server accepted; `None` where the statement takes no LOCK clause.
     pub lock: Option<Lock>,
-}
-
-/// How a statement that changes rows is run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RowWork {
-    /// The number of the first statement of the transaction. Statements with the same `unit` commit together.
-    pub unit: usize,
-    /// How the statement can run in chunks along a primary key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parts: Option<Chunks>,
-    /// The statement depends on state that an earlier statement left in the session.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub needs_session: bool,
-    /// The statement number of the BEGIN, where the file has a transaction around this statement.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub transaction: Option<usize>,
-    /// The most rows that the policy allows in one write set. With more, the statement runs in chunks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub whole_up_to: Option<u64>,
-    /// The statement may change more rows than one write set should ever hold.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub large: bool,
-    /// The migration has chosen its isolation level.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub own_isolation: bool,
-    /// The effects of the statement, where it is a CALL or a block.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub routine: Option<Routine>,
-    /// For the backfill of a shadow table: the query that locks a chunk's rows first, in two halves around the chunk's range.
-    #[serde(skip)]
-    pub lock: Option<(String, String)>,
-}
-
-impl RowWork {
-    /// Whether this is a CALL or block whose statements commit one by one, as on a plain server. That is so where it has its own
-    /// COMMIT, or is too large for one write set.
-    pub(crate) fn commits_itself(&self) -> bool {
-        self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
-    }
-
-    /// A row change that runs in chunks, each in its own transaction.
-    pub(crate) fn in_chunks(unit: usize, parts: Chunks) -> Self {
-        Self { unit, parts: Some(parts), ..Self::default() }
-    }
 }
 
 /// Triggers that record or reject (fence) client writes to one table, from statement `from` until the statement that owns this

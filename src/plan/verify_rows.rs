@@ -64,12 +64,13 @@ pub(super) fn makes_innodb(analysis: &Analysis, situation: &Situation<'_>) -> bo
 
 fn is_reason(statement: &PlannedStatement, becomes_innodb: bool, policy: VerifyRows) -> bool {
     let is_alter = statement.effect.kind == Kind::AlterTable;
-    let crossed = statement.method == Method::Rsu && statement.clauses().any(|clause| CHANGE_COLUMNS.contains(&clause));
+    let crossed =
+        statement.method() == Method::Rsu && statement.clauses().any(|clause| CHANGE_COLUMNS.contains(&clause));
     let of_table = is_alter
-        || statement.method == Method::Rows
+        || statement.method() == Method::Rows
         || matches!(statement.effect.kind, Kind::CreateIndex | Kind::DropIndex | Kind::OptimizeTable);
     match policy {
-        _ if statement.method == Method::Refuse => false,
+        _ if statement.method() == Method::Refuse => false,
         VerifyRows::Never => false,
         VerifyRows::Auto => is_alter && (crossed || becomes_innodb),
         VerifyRows::Always => of_table,

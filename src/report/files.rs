@@ -60,10 +60,17 @@ pub(crate) fn fold_tenants(plan: &Plan) -> Cow<'_, Plan> {
     // The same statement may stand twice in one line.
     let mut seen = HashMap::new();
     for statement in &plan.statements {
-        let PlannedStatement { source, method, algorithm, decided_by, conditions, .. } = statement;
+        let PlannedStatement { source, algorithm, decided_by, conditions, .. } = statement;
         let codes: Vec<&str> = conditions.iter().map(|condition| condition.code.as_str()).collect();
-        let kind =
-            (&source.file, source.line, &source.sql, method, algorithm.map(|one| one.keyword()), decided_by, codes);
+        let kind = (
+            &source.file,
+            source.line,
+            &source.sql,
+            statement.method(),
+            algorithm.map(|one| one.keyword()),
+            decided_by,
+            codes,
+        );
         let number: &mut usize = seen.entry((kind.clone(), &source.tenant)).or_default();
         *number += 1;
         match places.entry((kind, *number)) {

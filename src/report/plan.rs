@@ -86,7 +86,7 @@ pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: 
 /// The reason that a statement was judged by the worst case, where it is refused for want of its table.
 fn lacks_table(statement: &PlannedStatement) -> Option<&ddl::Reason> {
     let is_for_its_cost =
-        statement.method == Method::Refuse && statement.decided_by.iter().any(|code| code == STALL_UNKNOWN);
+        statement.method() == Method::Refuse && statement.decided_by.iter().any(|code| code == STALL_UNKNOWN);
     statement.reasons.iter().find(|reason| is_for_its_cost && ddl::is_of_an_unknown_table(reason))
 }
 
@@ -213,8 +213,8 @@ fn server_does(statement: &PlannedStatement, detail: Detail) -> String {
 
 /// The method, or that there is nothing to send.
 fn how(statement: &PlannedStatement) -> &'static str {
-    let sent = statement.touches_cluster() || statement.method == Method::Refuse;
-    if sent { statement.method.name() } else { "-" }
+    let sent = statement.touches_cluster() || statement.method() == Method::Refuse;
+    if sent { statement.method().name() } else { "-" }
 }
 
 fn time(value: Option<f64>) -> String {
@@ -229,7 +229,7 @@ fn time(value: Option<f64>) -> String {
 fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
     let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
     let place = one_line(&format!("{}:{}{tenant}", statement.source.file, statement.source.line)).into_owned();
-    let name = match statement.method {
+    let name = match statement.method() {
         Method::Refuse => style.bad("REFUSE"),
         _ => style.good(how(statement)),
     };
@@ -246,7 +246,7 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
 /// Only where there is something to decide: a refusal, a loss, what has to hold while a roll lasts, work for nothing. `said`
 /// are the reasons above, by their text: each is explained once.
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
-    let refused = statement.method == Method::Refuse;
+    let refused = statement.method() == Method::Refuse;
     let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
     // What clients can notice is shown without -v.
     let is_noticed = |reason: &&ddl::Reason| {
@@ -311,7 +311,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     for reason in statement.reasons.iter().filter(|reason| reason.code != DATA_LOSS) {
         item(page, style, "why", &reason.code, &reason.text);
     }
-    let mixes = match statement.method {
+    let mixes = match statement.method() {
         Method::Rsu | Method::Refuse => true,
         Method::Toi => statement.rsu.verdict == ddl::Verdict::Unsafe,
         Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Rows => false,
@@ -319,7 +319,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     if mixes {
         for condition in &statement.rsu.conditions {
             // Triggers enforce the conditions that the user was not asked to accept.
-            let asked = statement.guards.is_none() || statement.conditions.contains(condition);
+            let asked = statement.guards().is_none() || statement.conditions.contains(condition);
             item(page, style, if asked { "holds while" } else { "guarded" }, &condition.code, &condition.text);
         }
     }
@@ -338,7 +338,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
         };
         item(page, style, "rollback", "", &text);
     }
-    if statement.execute != statement.source.sql && statement.method != Method::Refuse {
+    if statement.execute != statement.source.sql && statement.method() != Method::Refuse {
         item(page, style, "sends", "", statement.execute.trim());
     }
     page.push('\n');

@@ -73,12 +73,9 @@ impl RunPlan {
                         .map(|statement| RunStatement::of(statement, &plan.accepted))
                         .collect(),
                     window: pass.method == Method::Rsu
-                        && statements.iter().any(|statement| statement.conversion_window.is_some()),
-                    guards: statements.iter().any(|statement| statement.guards.is_some()),
-                    shields: statements
-                        .iter()
-                        .filter_map(|one| one.guards.as_ref())
-                        .any(|guards| !guards.local.is_empty()),
+                        && statements.iter().any(|statement| statement.conversion_window().is_some()),
+                    guards: statements.iter().any(|statement| statement.guards().is_some()),
+                    shields: statements.iter().filter_map(|one| one.guards()).any(|guards| !guards.local.is_empty()),
                 }
             })
             .collect();
@@ -97,13 +94,13 @@ impl RunStatement {
         Self {
             index: statement.index,
             // A swap cannot be undone: what was written since is not in the old table or column.
-            invertible: !(statement.method.swaps() || statement.method == Method::Rows)
+            invertible: !(statement.method().swaps() || statement.method() == Method::Rows)
                 && statement.rollback.as_ref().is_some_and(|way| way.sql.is_some()),
             must_show: statement.idempotence.must_show,
             repeatable: statement.idempotence.repeatable,
             // Trigger DDL is always safe node by node: a trigger fires on the client's node, not where its rows are applied.
             rollable: statement.effect.kind.is_of_trigger() || rollable(statement, accepted),
-            divided: statement.rows.as_ref().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
+            divided: statement.rows().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
             name: name(statement),
         }
     }
@@ -115,7 +112,7 @@ fn rollable(statement: &PlannedStatement, accepted: &[String]) -> bool {
         Verdict::Conditional => statement.rsu.conditions.iter().all(|condition| accepted.contains(&condition.code)),
         Verdict::Unsafe => false,
     };
-    holds && statement.conversion_window.is_none()
+    holds && statement.conversion_window().is_none()
 }
 
 fn name(statement: &PlannedStatement) -> String {

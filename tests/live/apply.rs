@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use galera_schema::event::Event;
 use galera_schema::failure::ExitCode;
-use galera_schema::plan::{ConversionWindow, Method, Pass};
+use galera_schema::plan::{ConversionWindow, Execution, Method, Pass};
 use galera_schema::run::Outcome;
 use galera_schema::sandbox::Error;
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
@@ -272,10 +272,13 @@ async fn conversion_window() -> Result<(), Error> {
         inverse: None,
     };
     let mut plan = plan(&sandbox, Method::Rsu, &[step]);
-    plan.statements[0].conversion_window = Some(ConversionWindow {
-        setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
-        guards: vec!["select 1 from ap_window.t where a not between -2147483648 and 2147483647 limit 1".into()],
-    });
+    plan.statements[0].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow {
+            setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
+            guards: vec!["select 1 from ap_window.t where a not between -2147483648 and 2147483647 limit 1".into()],
+        }),
+        guards: None,
+    };
     // Rows cross in both directions all the while: through HAProxy, each from another node that serves.
     let stop = std::cell::Cell::new(false);
     let writers = async {
@@ -320,8 +323,10 @@ async fn a_window_that_a_node_has_lost_is_opened_again() -> Result<(), Error> {
     };
     let mut plan = plan(&sandbox, Method::Rsu, &[step]);
     plan.policy.settle = Duration::from_secs(2);
-    plan.statements[0].conversion_window =
-        Some(ConversionWindow { setting: "ALL_NON_LOSSY,ALL_LOSSY".into(), guards: Vec::new() });
+    plan.statements[0].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow { setting: "ALL_NON_LOSSY,ALL_LOSSY".into(), guards: Vec::new() }),
+        guards: None,
+    };
     let (first, last) = (sandbox.nodes()[0].clone(), sandbox.nodes()[2].clone());
     let lose = async {
         let wide = "select count(*) from information_schema.columns where table_schema = 'ap_lost' and column_type like 'bigint%'";
@@ -357,10 +362,13 @@ async fn a_value_that_does_not_fit_stops_the_roll() -> Result<(), Error> {
     };
     let mut plan = plan(&sandbox, Method::Rsu, &[step]);
     plan.policy.settle = Duration::from_secs(2);
-    plan.statements[0].conversion_window = Some(ConversionWindow {
-        setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
-        guards: vec!["select 1 from ap_misfit.t where a > 2147483647 limit 1".into()],
-    });
+    plan.statements[0].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow {
+            setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
+            guards: vec!["select 1 from ap_misfit.t where a > 2147483647 limit 1".into()],
+        }),
+        guards: None,
+    };
     let first = sandbox.nodes()[0].clone();
     let spoil = async {
         let wide = "select count(*) from information_schema.columns where table_schema = 'ap_misfit' and column_type like 'bigint%'";
@@ -393,10 +401,13 @@ async fn the_rows_are_asked_before_a_later_pass() -> Result<(), Error> {
     ];
     let mut plan = plan(&sandbox, Method::Rsu, &steps);
     plan.passes = (1..=2).map(|index| Pass { method: Method::Rsu, statements: vec![index] }).collect();
-    plan.statements[1].conversion_window = Some(ConversionWindow {
-        setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
-        guards: vec!["select 1 from ap_later.t where a = 1 limit 1".into()],
-    });
+    plan.statements[1].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow {
+            setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
+            guards: vec!["select 1 from ap_later.t where a = 1 limit 1".into()],
+        }),
+        guards: None,
+    };
     let (ending, events) = apply(&sandbox, plan).await;
     let ending = ending.unwrap();
     assert_eq!(ending.outcome.code(), ExitCode::Resumable, "{ending:?}");
@@ -424,10 +435,13 @@ async fn a_question_to_the_rows_that_does_not_end_stops_the_roll() -> Result<(),
     };
     let mut plan = plan(&sandbox, Method::Rsu, &[step]);
     plan.check_timeout = Some(Duration::from_millis(100));
-    plan.statements[0].conversion_window = Some(ConversionWindow {
-        setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
-        guards: vec!["select 1 from ap_slow.t where sleep(30) limit 1".into()],
-    });
+    plan.statements[0].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow {
+            setting: "ALL_NON_LOSSY,ALL_LOSSY".into(),
+            guards: vec!["select 1 from ap_slow.t where sleep(30) limit 1".into()],
+        }),
+        guards: None,
+    };
     let (ending, events) = apply(&sandbox, plan).await;
     let ending = ending.unwrap();
     assert_eq!(ending.outcome.code(), ExitCode::Resumable, "{ending:?}");

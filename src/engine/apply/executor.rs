@@ -111,7 +111,7 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer
     if let Some(failure) = session::before_change(cx).await {
         return Some(failure);
     }
-    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards.is_some()) {
+    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards().is_some()) {
         return None;
     }
     match write_watch::catch_up(cx, false).await {

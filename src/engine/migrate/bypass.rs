@@ -75,7 +75,7 @@ fn may_change(plan: &Plan, statement: &PlannedStatement, object: &Object) -> boo
     let renames = |operation: &&Operation| {
         matches!(operation, Operation::RenameTable(_) | Operation::RenameColumn { .. } | Operation::ChangeColumn { .. })
     };
-    let keeps_to_its_table = matches!(statement.method, Method::Toi | Method::Rsu | Method::Rows)
+    let keeps_to_its_table = matches!(statement.method(), Method::Toi | Method::Rsu | Method::Rows)
         && matches!(
             statement.effect.kind,
             Kind::CreateTable | Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::Dml

@@ -226,9 +226,9 @@ impl Migration<'_> {
         let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
-            call.method == Method::Rows
+            call.method() == Method::Rows
                 && call.effect.kind == Kind::Call
-                && call.rows.as_ref().is_some_and(|rows| {
+                && call.rows().is_some_and(|rows| {
                     !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
                 })
         });
@@ -286,7 +286,7 @@ impl Migration<'_> {
             matches!(one.effect.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex)
                 && !["ENGINE", "RENAME", "PARTITION"].into_iter().any(has)
         };
-        let changes = plan.statements.iter().filter(|one| one.rows.is_none() && !keeps_engine(one));
+        let changes = plan.statements.iter().filter(|one| one.rows().is_none() && !keeps_engine(one));
         let tables: Vec<_> = changes.flat_map(|one| one.effect.names.clone()).collect();
         let around = self.command.as_mut().map(|command| &mut command.writer);
         let ended = apply_for(plan.clone(), self.connector, self.settings, request, around, sink, signals).await;
@@ -321,7 +321,7 @@ pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>,
 
 /// Whether all of a plan runs in TOI.
 fn is_brief(plan: &Plan) -> bool {
-    plan.statements.iter().all(|statement| statement.idle || statement.method == Method::Toi)
+    plan.statements.iter().all(|statement| statement.idle || statement.method() == Method::Toi)
 }
 
 /// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.

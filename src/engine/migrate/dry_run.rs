@@ -219,11 +219,11 @@ impl Forecast {
         let time: f64 = statements.iter().filter_map(|one| one.estimate.total_seconds).sum();
         self.seconds += time;
         let shown = one_line(&without_secrets(&sent.sql));
-        let mut methods: Vec<&str> = statements.iter().map(|one| one.method.name()).collect();
+        let mut methods: Vec<&str> = statements.iter().map(|one| one.method().name()).collect();
         methods.dedup();
         let Some(id) = &sent.id else {
             // A row change is never refused or asked about: the endpoint lets it pass. Small ones that delete nothing are counted.
-            let is_large = |one: &&PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
+            let is_large = |one: &&PlannedStatement| one.rows().is_some_and(|rows| rows.large);
             let deletes = statements.iter().find_map(|one| one.deletes.as_ref());
             if deletes.is_some() || statements.iter().any(is_large) {
                 let note = deletes.map(|deletion| format!("\n{:21}{deletion}", "")).unwrap_or_default();
@@ -255,7 +255,7 @@ impl Forecast {
                 self.questions.extend(Some(question).filter(|question| !question.conditions.is_empty()));
             }
             None => {
-                let why = statements.iter().filter(|one| one.method == Method::Refuse).map(|one| one.why());
+                let why = statements.iter().filter(|one| one.method() == Method::Refuse).map(|one| one.why());
                 self.refused.push((shown.clone(), why.collect::<Vec<_>>().join(" ")));
             }
         }
@@ -268,7 +268,7 @@ fn unweighed_rows(statement: &PlannedStatement, written: &BTreeMap<String, u64>)
     /// Fewer rows add little to what any statement takes.
     const MANY: u64 = 1_000;
     let rows = *written.get(&statement.table()?.table.to_lowercase())?;
-    let works_on_rows = statement.method == Method::Toi && statement.algorithm > Some(Algorithm::Instant);
+    let works_on_rows = statement.method() == Method::Toi && statement.algorithm > Some(Algorithm::Instant);
     (works_on_rows && rows >= MANY && statement.estimate.rows.unwrap_or(0) < rows / 2).then_some(rows)
 }
 

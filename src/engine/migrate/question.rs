@@ -73,7 +73,7 @@ impl Question {
             for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
                 question.add(DATA_LOSS, loss.to_string());
             }
-            if statement.method != crate::plan::Method::Refuse {
+            if statement.method() != crate::plan::Method::Refuse {
                 continue;
             }
             for code in &statement.open {

@@ -143,7 +143,7 @@ fn append_run(plan: &Plan, is_meant_again: bool, completed: &mut Vec<Completed>)
         earlier.undone = plan.rolls_back;
         return;
     }
-    let of_rows = last.rows.is_some();
+    let of_rows = last.rows().is_some();
     // A statement with LIMIT always runs again: a tool that deletes in batches needs the real row count.
     let is_batch = of_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
     let runs_again = is_batch || is_meant_again && (of_rows || last.effect.kind == Kind::TruncateTable);

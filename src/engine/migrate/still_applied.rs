@@ -32,7 +32,7 @@ async fn look(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Fa
 /// The current fingerprints of the objects that these plans change.
 pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<Left, Failure> {
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
-    let changes = statements.iter().filter(|statement| !statement.idle && statement.rows.is_none());
+    let changes = statements.iter().filter(|statement| !statement.idle && statement.rows().is_none());
     let names: BTreeSet<&TableName> =
         changes.flat_map(|one| one.effect.names.iter().chain(&one.effect.tables)).collect();
     if names.is_empty() {
@@ -104,7 +104,7 @@ fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
 fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Expected> {
     use Kind as K;
     let mut left = BTreeMap::new();
-    for statement in statements.iter().filter(|statement| !statement.idle && statement.rows.is_none()) {
+    for statement in statements.iter().filter(|statement| !statement.idle && statement.rows().is_none()) {
         let tree = crate::ddl::parse(&statement.execute, dialect);
         let home = statement.source.database.as_deref();
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(home)?, &name.name.value));
@@ -146,7 +146,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             }
         }
         // pt-osc renames constraints, so the rehearsed definition does not apply.
-        if statement.method != Method::PtOsc {
+        if statement.method() != Method::PtOsc {
             let defined = statement
                 .rehearsal
                 .leaves

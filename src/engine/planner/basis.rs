@@ -32,7 +32,7 @@ pub(super) fn rests_on(
     let statements = plan.statements.iter().flat_map(|statement| {
         let index = statement.index;
         [
-            (format!("method of statement {index}"), statement.method.name().to_owned()),
+            (format!("method of statement {index}"), statement.method().name().to_owned()),
             (format!("statement {index}"), statement.execute.clone()),
         ]
     });

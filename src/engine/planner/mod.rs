@@ -233,7 +233,7 @@ pub(crate) fn recheck<'a>(
         let analyses = analyze(&mut tables.catalog)?;
         let mut rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
         // A plan that has chosen pt-osc or a roll keeps it, also where a new plan would take a shadow table.
-        if saved.statements.iter().all(|statement| statement.method != Method::ShadowTable) {
+        if saved.statements.iter().all(|statement| statement.method() != Method::ShadowTable) {
             rehearsed.analyses.iter_mut().for_each(|analysis| analysis.methods.alter_step = None);
         }
         decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await

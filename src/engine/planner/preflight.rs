@@ -25,7 +25,7 @@ pub(super) async fn checked(
     nodes: &[NodeObservation],
     (tables, sizes): (&[TableName], BTreeMap<TableName, TableFacts>),
 ) -> Result<Vec<Finding>, Failure> {
-    let copying = match plan.statements.iter().any(|statement| statement.copy.is_some()) {
+    let copying = match plan.statements.iter().any(|statement| statement.copy().is_some()) {
         true => Some(copying(connector, nodes, plan, sizes).await.map_err(unseen)?),
         false => None,
     };
@@ -49,7 +49,7 @@ async fn copying(
     let mut leftovers = BTreeMap::new();
     if let Some((node, _)) = seen_nodes(nodes).next() {
         let look = async |session: &mut Session| {
-            for copy in plan.statements.iter().filter_map(|statement| statement.copy.as_ref()) {
+            for copy in plan.statements.iter().filter_map(|statement| statement.copy()) {
                 let left = pt_osc::leftovers(session, copy).await?;
                 leftovers.insert(TableName::new(&copy.database, &copy.table), left);
             }

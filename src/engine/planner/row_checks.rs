@@ -79,10 +79,10 @@ pub(super) async fn rule_out_copies(
     let mut ruled_out = false;
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let checks =
-            match (&planned.shadow_column, analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
+            match (planned.shadow_column(), analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
                 (_, None) => continue,
                 (Some(shadow), _) => shadow.irregular.clone(),
-                (_, Some((before, after))) if planned.method.swaps() => Values { before, after }.irregular(),
+                (_, Some((before, after))) if planned.method().swaps() => Values { before, after }.irregular(),
                 _ => continue,
             };
         let end = Instant::now() + wish.check_timeout;

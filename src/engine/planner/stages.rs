@@ -25,7 +25,7 @@ use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
     Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, whole_up_to,
+    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, whole_up_to,
 };
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
@@ -235,6 +235,9 @@ impl<'a> Planning<'a> {
             plan = build(analyses.clone(), &situation);
         }
         shadow_table::family::advise(connector, self.spare, &mut plan).await;
+        keep_what_runs(&mut plan, |wanted, accepted| {
+            build(analyses.clone(), &Situation { wanted, accepted, ..situation })
+        });
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }

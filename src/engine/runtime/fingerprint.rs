@@ -49,10 +49,10 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     let mut users = false;
     let (mut passing, mut hiding) = (Vec::new(), Vec::new());
     for statement in statements {
-        if let Some(copy) = &statement.copy {
+        if let Some(copy) = statement.copy() {
             passing.extend(copy.triggers().map(|trigger| (copy.database.clone(), trigger)));
         }
-        hiding.extend(statement.shadow_column.iter().map(|change| change.table.clone()));
+        hiding.extend(statement.shadow_column().into_iter().map(|change| change.table.clone()));
         users |= is_on_users(statement.effect.kind);
         wide |= statement.idempotence.reaches_others;
         databases.extend(statement.table().map(|table| table.database).or_else(|| statement.source.database.clone()));
@@ -72,7 +72,7 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     let triggers = statements.iter().filter(|statement| statement.effect.kind == Kind::CreateTrigger);
     tables.extend(triggers.filter_map(|statement| statement.effect.names.get(1).cloned()));
     // A swap alters the children of its tables too.
-    let shadow_tables = || statements.iter().flat_map(|statement| &statement.shadow_tables);
+    let shadow_tables = || statements.iter().flat_map(|statement| statement.shadow_tables());
     for child in shadow_tables().flat_map(|table| &table.children) {
         tables.extend((!tables.contains(child)).then(|| child.clone()));
     }

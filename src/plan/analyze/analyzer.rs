@@ -19,7 +19,7 @@ use crate::ddl::{
     Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
     rollback, rolling, split, without_effect,
 };
-use crate::dml::{Change, Routine, SessionUse, Verb, change};
+use crate::dml::{Change, Name, Routine, SessionUse, Verb, change_among};
 use crate::plan::backfill::{self, Protection, RowHistory, Transactions};
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
@@ -377,7 +377,14 @@ impl<'c> StatementAnalyzer<'c> {
         analysis.judgement.execute = String::new();
         let database = analysis.source.database.clone();
         let database = database.as_deref();
-        let change = routine.as_ref().map(Routine::change).or_else(|| change(&analysis.source.sql, analysis.dialect));
+        let has_column = |(written, table): &Name, column: &str| {
+            self.catalog
+                .table(written.as_deref().or(database), table)
+                .table()
+                .is_some_and(|it| it.column(column).is_some())
+        };
+        let read = || change_among(&analysis.source.sql, analysis.dialect, &has_column);
+        let change = routine.as_ref().map(Routine::change).or_else(read);
         let divided = change
             .as_ref()
             .map(|change| backfill::divided(change, &analysis.source.sql, analysis.dialect, database, self.catalog));

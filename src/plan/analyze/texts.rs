@@ -206,7 +206,7 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
             part_of: PartOf { written: 0, number: 1, of: 1 },
             written: planned.source.written.as_deref(),
             steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
-            routine: planned.rows.as_ref().and_then(|rows| rows.routine.clone()),
+            routine: planned.rows().and_then(|rows| rows.routine.clone()),
         });
         if planned.effect.kind == Kind::Set {
             let statement = sql::Statement { text, offset: 0, position, database: None, dialect, unfinished: false };

@@ -77,7 +77,9 @@ pub(super) struct Backfill {
 
 impl Backfill {
     pub(super) fn of(analysis: &Analysis, shape: UpdateShape, table: &Table) -> Option<Self> {
-        let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone()?;
+        let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone();
+        // With a self-join, a client's write changes the result for other rows than its own.
+        let parts = parts.filter(|parts| !parts.reads_itself)?;
         Some(Self {
             update: ReplayedUpdate { sql: analysis.source.sql.clone(), parts },
             shape,

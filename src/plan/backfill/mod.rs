@@ -16,7 +16,7 @@ pub(crate) use deletion::DELETES_ROWS;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::locked;
 pub(crate) use locks::locked_tables;
-pub(super) use transactions::{Transactions, divided, needs, tables, units};
+pub(super) use transactions::{READS_ITSELF, Transactions, divided, needs, tables, units};
 pub use wanted_watches::WantedWatch;
 pub(super) use write_watch::watches;
 pub(crate) use write_watch::{LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS};

@@ -3,10 +3,14 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
-use crate::dml::{Change, Chunks, Name, Verb, parts};
+use crate::dml::{Change, Chunks, Name, Verb, inserts_missing_rows, parts, updates_other_columns};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::sql::{Dialect, tokens};
+
+/// Why a statement that reads its own table cannot run in chunks, as a fragment of a message.
+pub(crate) const READS_ITSELF: &str = "it reads the table that it changes. Copy what it reads from there into a new table first \
+    (CREATE TABLE .. LIKE, INSERT .. SELECT), and read that one. Or, to add the rows that a table lacks, write INSERT IGNORE .. SELECT";
 
 /// The transaction that the statements so far leave open.
 #[derive(Clone, Debug, Default)]
@@ -66,12 +70,8 @@ pub(crate) fn divided(
     database: Option<&str>,
     catalog: &Catalog,
 ) -> Result<Chunks, String> {
-    let (written, table) = &change.divisible.as_ref().map_err(ToString::to_string)?.by;
-    if change.reads_its_own(database) {
-        return Err("it reads the table that it changes. Copy what it reads from there into a new table first (CREATE TABLE .. LIKE, \
-                    INSERT .. SELECT), and read that one. Or, to add the rows that a table lacks, write INSERT IGNORE .. SELECT"
-            .to_owned());
-    }
+    let divisible = change.divisible.as_ref().map_err(ToString::to_string)?;
+    let (written, table) = &divisible.by;
     let known = |(written, table): &Name| {
         let database = written.as_deref().or(database)?;
         Some((TableName::new(database, table), catalog.table(Some(database), table).table()?.clone()))
@@ -83,6 +83,17 @@ pub(crate) fn divided(
     let Some((name, by)) = known(&(written.clone(), table.clone())) else {
         return Err(format!("`{table}` is not known"));
     };
+    let is_independent = match (change.own_reads(database), change.verb) {
+        (0, _) => true,
+        (_, Verb::Update) => updates_other_columns(text, dialect, divisible, &by),
+        (1, Verb::Insert) => {
+            change.changed.iter().filter_map(known).any(|(_, target)| inserts_missing_rows(text, &by, &target))
+        }
+        _ => false,
+    };
+    if !is_independent {
+        return Err(READS_ITSELF.to_owned());
+    }
     // Each chunk's INSERT .. SELECT reserves up to twice the AUTO_INCREMENT values that it uses, which can exhaust a small type.
     let is_scarce =
         |column: &Column| column.auto_increment && !matches!(column.data_type.base, BaseType::Int | BaseType::BigInt);
@@ -90,7 +101,7 @@ pub(crate) fn divided(
     if let Some((name, _)) = filled.filter(|(_, table)| table.columns.iter().any(is_scarce)) {
         return Err(format!("chunks would use up the AUTO_INCREMENT values of `{}`", name.table));
     }
-    parts(change, text, dialect, name, &by)
+    Ok(Chunks { reads_itself: change.reads_its_own(database), ..parts(change, text, dialect, name, &by)? })
 }
 
 /// Qualifies names with the default database, leaving out duplicates and names whose database is unknown.
@@ -167,5 +178,46 @@ impl Unit {
         let begun = self.open.is_some() && self.open == next.open;
         let small = self.count < TOGETHER.0 && self.length + next.length < TOGETHER.1;
         begun || (self.few && next.few && small)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_statement_that_reads_its_own_table_is_chunked_where_no_chunk_sees_another() {
+        let settings = crate::ddl::model::Settings::of("10.11.19".parse().unwrap());
+        let tables =
+            "CREATE TABLE d.t (id INT PRIMARY KEY, a INT, b INT); CREATE TABLE d.u (id INT PRIMARY KEY, a INT, c INT);
+            CREATE TABLE d.small (id TINYINT, a INT); CREATE TABLE d.g (id INT PRIMARY KEY, a INT, v INT AS (a));";
+        let (dialect, catalog) = (settings.dialect, Catalog::from_dump(tables, settings));
+        for (sql, expected) in [
+            ("UPDATE t c JOIN t p ON p.id = c.id DIV 2 SET c.b = p.a WHERE c.b IS NULL", true),
+            ("UPDATE t c JOIN t p ON p.id = c.id DIV 2 SET c.b = p.b", false),
+            ("UPDATE t c JOIN t p USING (b) SET c.b = p.a", false),
+            ("UPDATE t c NATURAL JOIN t p SET c.b = 1", false),
+            ("UPDATE t c JOIN t p ON p.id = c.a SET c.b = (SELECT MAX(c.b) FROM t c)", false),
+            ("UPDATE g c JOIN g p ON p.id = c.id DIV 2 SET c.a = p.v", false),
+            ("UPDATE t SET b = (SELECT o.a FROM t o WHERE o.id = t.a)", true),
+            ("UPDATE t SET b = (SELECT MAX(b) FROM t o)", false),
+            ("UPDATE t SET b = 1 WHERE (1, 2, 3) IN (SELECT * FROM t o)", false),
+            ("INSERT INTO u SELECT * FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = t.id)", true),
+            (
+                "INSERT INTO u (a, id) SELECT 1, s.id FROM t s WHERE b AND NOT EXISTS (SELECT 1 FROM u x WHERE s.id = x.id)",
+                true,
+            ),
+            ("INSERT INTO u (id) SELECT id FROM t WHERE id NOT IN (SELECT id FROM u)", true),
+            ("INSERT INTO u (id) SELECT id + 1 FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = t.id)", false),
+            ("INSERT INTO u SELECT * FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.a = t.a)", false),
+            ("INSERT INTO u SELECT * FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = t.id OR u.a = t.a)", false),
+            ("INSERT INTO u SELECT * FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = id)", false),
+            ("INSERT INTO u SELECT * FROM t WHERE id NOT IN (SELECT id FROM u) AND a NOT IN (SELECT a FROM u)", false),
+            ("REPLACE INTO u SELECT * FROM t WHERE id NOT IN (SELECT id FROM u)", false),
+            ("INSERT IGNORE INTO small SELECT id, a FROM t WHERE id NOT IN (SELECT id FROM small)", false),
+        ] {
+            let change = crate::dml::change(sql, dialect).unwrap();
+            assert_eq!(divided(&change, sql, dialect, Some("d"), &catalog).is_ok(), expected, "{sql}");
+        }
     }
 }

@@ -10,8 +10,8 @@ use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
-    Analysis, GUARD_PREFIX, GuardObject, Method, OWN_SESSION, PlannedStatement, Replay, Situation, Strategy, Watch,
-    seconds,
+    Analysis, Execution, GUARD_PREFIX, GuardObject, Method, OWN_SESSION, PlannedStatement, Replay, Situation, Strategy,
+    Watch, seconds,
 };
 use crate::reason_code::IN_CHUNKS;
 use crate::sql::quote_name;
@@ -47,7 +47,7 @@ pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], s
     for (number, (analysis, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
         let outcome = wanted.outcome(number, analysis.new_trigger, within, situation);
-        let Some(statement) = within.last_mut().filter(|last| last.method != Method::Refuse) else { continue };
+        let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) else { continue };
         match outcome {
             Outcome::Watched(watch, reason) => {
                 statement.watches.push(watch);
@@ -55,7 +55,7 @@ pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], s
             }
             Outcome::Unwatched(reason) => statement.reasons.extend(reason),
             Outcome::Refused(reason) => {
-                statement.method = Method::Refuse;
+                statement.execution = Execution::Refuse;
                 (statement.open, statement.decided_by) = (vec![reason.code.clone()], vec![reason.code.clone()]);
                 statement.reasons.insert(0, reason);
             }
@@ -72,9 +72,9 @@ impl WantedWatch {
         within: &[PlannedStatement],
         situation: &Situation<'_>,
     ) -> Outcome {
-        let is_large = |one: &PlannedStatement| one.rows.as_ref().is_some_and(|rows| rows.large);
+        let is_large = |one: &PlannedStatement| one.rows().is_some_and(|rows| rows.large);
         // A table copy leaves clients as much time to write as a large backfill does.
-        let copies = within.iter().any(|one| matches!(one.method, Method::ShadowTable | Method::PtOsc));
+        let copies = within.iter().any(|one| matches!(one.method(), Method::ShadowTable | Method::PtOsc));
         let long = within.iter().any(is_large);
         if self.is_needless(within) {
             return Outcome::Unwatched(None);
@@ -109,7 +109,7 @@ impl WantedWatch {
     /// Whether no write of a client can come between what the watch would protect.
     fn is_needless(&self, within: &[PlannedStatement]) -> bool {
         let is_chunked = |one: &PlannedStatement| one.decided_by.iter().any(|code| code == IN_CHUNKS);
-        let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows.as_ref()?.unit));
+        let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
         match self.purpose {
             Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
@@ -129,13 +129,13 @@ impl WantedWatch {
         // A replay can end with the swap of a shadow table, which mirrors it. A fence would last as long as the copy, which
         // does no harm only against NULL: the mirror rejects that anyway.
         let may_end_in_swap = self.replay.is_some() || matches!(self.purpose, Purpose::NotNull { .. });
-        let last_swap = within.iter().rposition(|one| !one.shadow_tables.is_empty());
+        let last_swap = within.iter().rposition(|one| !one.shadow_tables().is_empty());
         let ends_in_it =
-            |at: &usize| may_end_in_swap && within[*at..].iter().all(|one| one.method == Method::ShadowTable);
+            |at: &usize| may_end_in_swap && within[*at..].iter().all(|one| one.method() == Method::ShadowTable);
         let within = &within[..last_swap.filter(ends_in_it).unwrap_or(within.len())];
-        let of_it = within.iter().filter(|one| one.rows.is_none() && one.effect.tables.contains(&self.table));
+        let of_it = within.iter().filter(|one| one.rows().is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
-            let what = match one.method {
+            let what = match one.method() {
                 Method::ShadowTable => "is copied to a shadow table",
                 Method::PtOsc => "is copied by pt-online-schema-change",
                 _ if one.effect.names.iter().any(|name| name.database != self.table.database) => {

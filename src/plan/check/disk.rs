@@ -26,7 +26,7 @@ pub(super) fn needed(plan: &Plan) -> u64 {
         .iter()
         .filter(|statement| {
             let rebuilds = statement.algorithm.is_some_and(|algorithm| algorithm > Algorithm::Instant);
-            rebuilds || statement.method.swaps()
+            rebuilds || statement.method().swaps()
         })
         .filter_map(|statement| statement.estimate.bytes)
         .chain(swaps)

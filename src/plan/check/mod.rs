@@ -135,19 +135,19 @@ impl<'a> CheckInput<'a> {
 
     /// Whether any node will be taken out of service for RSU.
     fn rolls(&self) -> bool {
-        self.leaving.is_some() || self.plan.statements.iter().any(|statement| statement.method == Method::Rsu)
+        self.leaving.is_some() || self.plan.statements.iter().any(|statement| statement.method() == Method::Rsu)
     }
 
     /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.
     fn isolates(&self) -> bool {
         self.plan.statements.iter().any(|statement| {
-            (statement.method == Method::Toi || statement.method.swaps()) && statement.touches_cluster()
+            (statement.method() == Method::Toi || statement.method().swaps()) && statement.touches_cluster()
         })
     }
 
     /// The table copies that pt-online-schema-change is to make.
     fn copies(&self) -> impl Iterator<Item = &'a TableCopy> {
-        self.plan.statements.iter().filter(|it| it.method == Method::PtOsc).filter_map(|it| it.copy.as_ref())
+        self.plan.statements.iter().filter_map(super::PlannedStatement::copy)
     }
 
     /// Whether a statement names a table that the plan concerns, as far as its words show.

@@ -131,13 +131,13 @@ impl<'a> MissingGrants<'a> {
                 (None, None) => {}
             }
         }
-        if let Some(new) = &statement.shadow_column {
+        if let Some(new) = statement.shadow_column() {
             let table = Level::Table(new.table.clone());
             for privilege in ["SELECT", "TRIGGER", "UPDATE"] {
                 self.require(node, facts, privilege, &table, " The change uses a shadow column.");
             }
         }
-        if let Some(copy) = statement.copy.as_ref().filter(|_| statement.method == Method::PtOsc) {
+        if let Some(copy) = statement.copy() {
             for (privilege, on) in of_a_copy(copy) {
                 self.require(node, facts, privilege, &on, " The copying tool needs it.");
             }
@@ -188,8 +188,8 @@ fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &
             rights.push(("BINLOG ADMIN", " A roll chooses what goes into the node's binary log."));
         }
     }
-    let rolled = |statement: &&PlannedStatement| statement.method == Method::Rsu;
-    if input.plan.statements.iter().filter(rolled).any(|statement| statement.conversion_window.is_some()) {
+    let rolled = |statement: &&PlannedStatement| statement.method() == Method::Rsu;
+    if input.plan.statements.iter().filter(rolled).any(|statement| statement.conversion_window().is_some()) {
         rights.push(("REPLICATION SLAVE ADMIN", " The roll switches slave_type_conversions."));
     }
     let closes = match input.plan.policy.after_drain_timeout {
@@ -217,7 +217,7 @@ fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
 /// Whether a conditional privilege need applies on this node.
 fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
     // Only the node that receives the statement checks privileges; in TOI that is the writer.
-    let asks = statement.method == Method::Rsu || input.plan.first_to_get_it().is_none_or(|first| first == node);
+    let asks = statement.method() == Method::Rsu || input.plan.first_to_get_it().is_none_or(|first| first == node);
     let logs = || facts.global("log_bin").is_none_or(|value| ["ON", "1"].contains(&value));
     match when {
         When::Always => true,

@@ -12,13 +12,12 @@ pub(super) const CHECK: Check = Check {
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    let rolled = input.plan.statements.iter().filter(|statement| statement.method == Method::Rsu);
+    let rolled = input.plan.statements.iter().filter(|statement| statement.method() == Method::Rsu);
     let is_set = |setting: &str| {
         let has = |there: &str| setting.split(',').all(|word| there.split(',').any(|one| one == word));
         input.seen().all(|(_, facts)| facts.global("slave_type_conversions").is_some_and(has))
     };
-    let mut windows =
-        rolled.filter_map(|statement| Some((statement.index, &statement.conversion_window.as_ref()?.setting)));
+    let mut windows = rolled.filter_map(|statement| Some((statement.index, &statement.conversion_window()?.setting)));
     if let Some((index, setting)) = windows.find(|(_, setting)| !is_set(setting)) {
         notes.add(
             Verdict::Warned,

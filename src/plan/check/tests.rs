@@ -3,7 +3,9 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::ddl::ast::Kind;
 use crate::plan::facts::{Activity, Blocker, Idle, NodeState, Rates, TableFacts, Unseen, healthy};
-use crate::plan::{AfterDrainTimeout, ConversionWindow, Grant, Level, Method, Need, Override, Policy, Right, When};
+use crate::plan::{
+    AfterDrainTimeout, ConversionWindow, Execution, Grant, Level, Method, Need, Override, Policy, Right, When,
+};
 use crate::sql::ServerVersion;
 
 fn rolling_plan() -> Plan {
@@ -144,7 +146,7 @@ fn a_roll_without_a_balancer_needs_a_word_of_consent() {
     plan.accepted.push("no-balancer".to_owned());
     assert_eq!(verdict(&plan), Verdict::Passed);
     plan.accepted.clear();
-    plan.statements[0].method = Method::Toi;
+    plan.statements[0].execution = Execution::Toi { stall_model: None };
     assert_eq!(verdict(&plan), Verdict::Passed);
 }
 
@@ -163,15 +165,15 @@ fn to_run_a_plan_takes_more_than_to_look() {
 /// A plan that copies `app.t`.
 fn copying_plan() -> Plan {
     let mut plan = rolling_plan();
-    plan.statements[0].method = Method::PtOsc;
-    plan.statements[0].copy = Some(crate::plan::TableCopy {
+    let copy = crate::plan::TableCopy {
         database: "app".to_owned(),
         table: "t".to_owned(),
         alter: "ADD COLUMN c INT".to_owned(),
         adds_unique: false,
         guards: Vec::new(),
         renames_constraints: false,
-    });
+    };
+    plan.statements[0].execution = Execution::PtOsc { copy };
     plan
 }
 
@@ -289,7 +291,7 @@ fn what_does_not_show_without_the_plugin_is_said_and_what_shows_counts() {
 fn a_node_does_not_leave_while_the_cluster_cannot_spare_it() {
     let mut plan = rolling_plan();
     // A node that ignored a TOI statement is repaired in RSU.
-    plan.statements[0].method = Method::Toi;
+    plan.statements[0].execution = Execution::Toi { stall_model: None };
     let before =
         |leaving: &str, break_it: &dyn Fn(&mut NodeFacts)| said(Stage::BeforeNode, Some(leaving), &plan, break_it);
     assert_eq!(before("n1", &|_| {}), []);
@@ -392,16 +394,18 @@ fn what_a_roll_takes_besides_its_statement_depends_on_version_log_window_and_pol
     let read_only = |facts: &mut NodeFacts| drop(facts.globals.insert("read_only".to_owned(), "ON".to_owned()));
     assert_eq!(lacks(&plan, OLD, &["SUPER"], ALTER, read_only), ["READ_ONLY ADMIN ON *.*"]);
     assert!(lacks(&plan, ServerVersion::new(10, 6, 20), &["SUPER"], ALTER, read_only).is_empty());
-    plan.statements[0].conversion_window =
-        Some(ConversionWindow { setting: "ALL_NON_LOSSY".to_owned(), guards: Vec::new() });
+    plan.statements[0].execution = Execution::Rsu {
+        conversion_window: Some(ConversionWindow { setting: "ALL_NON_LOSSY".to_owned(), guards: Vec::new() }),
+        guards: None,
+    };
     assert_eq!(lacks(&plan, NEW, &["SUPER"], ALTER, |_| {}), ["REPLICATION SLAVE ADMIN ON *.*"]);
     assert!(lacks(&plan, NEW, &["SUPER", "REPLICATION SLAVE ADMIN"], ALTER, |_| {}).is_empty());
-    plan.statements[0].conversion_window = None;
+    plan.statements[0].execution = Execution::Rsu { conversion_window: None, guards: None };
     plan.policy.after_drain_timeout = AfterDrainTimeout::CloseIdle;
     assert_eq!(lacks(&plan, NEW, &["SUPER"], ALTER, |_| {}), ["CONNECTION ADMIN ON *.*"]);
     assert!(lacks(&plan, OLD, &["SUPER"], ALTER, |_| {}).is_empty());
     // In TOI only `close-all` closes anybody.
-    plan.statements[0].method = Method::Toi;
+    plan.statements[0].execution = Execution::Toi { stall_model: None };
     assert!(lacks(&plan, NEW, &[], ALTER, |_| {}).is_empty());
     plan.policy.after_drain_timeout = AfterDrainTimeout::CloseAll;
     assert_eq!(lacks(&plan, OLD, &[], ALTER, |_| {}), ["CONNECTION ADMIN ON *.*"]);
@@ -412,7 +416,8 @@ fn what_a_roll_takes_besides_its_statement_depends_on_version_log_window_and_pol
 fn needing(kind: Kind, needs: Vec<Need>) -> Plan {
     let mut plan = rolling_plan();
     let statement = &mut plan.statements[0];
-    (statement.method, statement.effect.kind, statement.effect.needs) = (Method::Toi, kind, needs);
+    (statement.execution, statement.effect.kind, statement.effect.needs) =
+        (Execution::Toi { stall_model: None }, kind, needs);
     plan
 }
 

@@ -28,7 +28,7 @@ pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
         let (fixed, chunks) = match pass.method {
             Method::Toi => (TOI, 0.0),
             Method::Rsu => (turns, 0.0),
-            Method::Rows if statement.rows.as_ref().is_none_or(is_whole) => (TRANSACTION, 0.0),
+            Method::Rows if statement.rows().is_none_or(is_whole) => (TRANSACTION, 0.0),
             Method::Rows | Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Refuse => {
                 (TRANSACTION, chunks)
             }

@@ -89,6 +89,9 @@ pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 /// The reason code of the advice to install pt-online-schema-change, where nothing else prevents a copy.
 pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
 
+/// The code of the advice to leave out `--method`.
+pub(crate) const METHOD_AUTO: &str = "method-auto";
+
 /// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
 const SHORT: f64 = 1.5;
 
@@ -304,7 +307,7 @@ fn no_copy(method: &str, objections: &[Reason]) -> Decision {
 
 fn leave_out_method() -> Reason {
     let text = "Leave out --method. Then the plan chooses a method that the policy allows, if there is one.";
-    Reason::new("method-auto", text)
+    Reason::new(METHOD_AUTO, text)
 }
 
 fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {

@@ -1,5 +1,6 @@
 //! The choice between TOI, RSU, a shadow column, a shadow table and pt-osc, what each of them needs, and the passes.
 
+pub(crate) mod advice;
 pub(crate) mod alternatives;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;

@@ -21,14 +21,14 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
             continue;
         }
         // The statements of one transaction form one pass, because they commit or roll back together.
-        let unit = statement.rows.as_ref().map(|rows| rows.unit);
+        let unit = statement.rows().map(|rows| rows.unit);
         let same = |pass: &&mut Pass| pass.method == Method::Rows && pass.statements.first().copied() == unit;
-        let shares_swap = statement.method == Method::ShadowTable && statement.shadow_tables.is_empty();
+        let shares_swap = statement.method() == Method::ShadowTable && statement.shadow_tables().is_empty();
         if let Some(pass) = passes.last_mut().filter(|pass| shares_swap || same(pass)) {
             pass.statements.push(statement.index);
             continue;
         }
-        if statement.method == Method::Rsu && !rolling.is_empty() && rolling.iter().all(|one| share(one, statement)) {
+        if statement.method() == Method::Rsu && !rolling.is_empty() && rolling.iter().all(|one| share(one, statement)) {
             rolling.push(statement);
             if let Some(pass) = passes.last_mut() {
                 pass.statements.push(statement.index);
@@ -36,10 +36,10 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
             continue;
         }
         rolling.clear();
-        if statement.method == Method::Rsu {
+        if statement.method() == Method::Rsu {
             rolling.push(statement);
         }
-        passes.push(Pass { method: statement.method, statements: vec![statement.index] });
+        passes.push(Pass { method: statement.method(), statements: vec![statement.index] });
     }
     passes
 }
@@ -57,11 +57,11 @@ fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
         statement.rsu.verdict == Verdict::Safe && !statement.effect.operations.iter().any(|it| changes_columns(&it.op))
     };
     // A conversion window should be as short as possible, so a statement that needs one gets its own pass.
-    let windowless = one.conversion_window.is_none() && other.conversion_window.is_none();
+    let windowless = one.conversion_window().is_none() && other.conversion_window().is_none();
     // Guards are made before the first statement of a roll, and those of a foreign key need its parent as it will be.
     let refers = |child: &PlannedStatement, parent: &PlannedStatement| {
         let mut rights = child.effect.needs.iter().flat_map(|need| &need.any);
-        child.guards.is_some()
+        child.guards().is_some()
             && rights.any(|right| parent.table().is_some_and(|table| right.on == Level::Table(table)))
     };
     windowless && !refers(other, one) && (apart || (safe(one) && safe(other)))

@@ -9,11 +9,13 @@ use crate::ddl::model::{ColumnId, Table};
 use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::method::decide::copied_beside;
-use crate::plan::{Analysis, Decision, Estimate, Method, Override, PlannedStatement, Situation, Strategy};
+use crate::plan::{Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy};
 use crate::reason_code;
 
 /// The reason code of statements that are swapped together so that a foreign key stays in force.
 pub(crate) const CHANGED_TOGETHER: &str = "changed-together";
+/// The code of the advice that holds the whole migration for a column of a foreign key.
+pub(crate) const CHANGE_TOGETHER: &str = "change-together";
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
 const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// The same for a unique index.
@@ -68,14 +70,12 @@ pub(crate) fn join(
             ask_about_gap(analyses, decisions, first, why, situation);
         }
         let is_copied = decisions[first].method == Method::ShadowTable;
-        let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation));
-        let (members, tables) = match (together, alone()) {
-            (Some(Ok(tables)), _) if is_whole || is_copied => (first..=last, tables),
-            (_, Some(Ok(tables))) => (first..=first, tables),
-            _ => {
-                first += 1;
-                continue;
-            }
+        let together = together.and_then(Result::ok).filter(|_| is_whole || is_copied);
+        let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation).ok())?;
+        let swap = together.map(|tables| (first..=last, tables)).or_else(|| Some((first..=first, alone()?)));
+        let Some((members, tables)) = swap else {
+            first += 1;
+            continue;
         };
         if members.start() != members.end() {
             decisions[members.clone()].fill(shared(analyses, &members, has_gap));
@@ -89,11 +89,11 @@ pub(crate) fn join(
 /// Gives the first statement of each swap its shadow tables, and counts each table's size and time once.
 pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &mut [PlannedStatement]) {
     let mut copies: Vec<usize> = Vec::new();
-    for statement in statements.iter_mut().filter(|statement| statement.method == Method::ShadowTable) {
+    for statement in statements.iter_mut().filter(|statement| statement.method() == Method::ShadowTable) {
         match swaps.remove(&statement.index) {
             Some(tables) => {
                 copies = tables.iter().map(|table| table.statement).collect();
-                statement.shadow_tables = tables;
+                statement.execution = Execution::ShadowTable { shadow_tables: tables };
             }
             // These checks are written for a table that the earlier statements have changed. The backfill meets the same rows.
             None => statement.late_checks.clear(),
@@ -262,8 +262,8 @@ mod tests {
 
     /// The tables of each swap, in the order in which they are filled.
     fn swaps(plan: &Plan) -> Vec<Vec<&str>> {
-        let all = plan.statements.iter().filter(|statement| !statement.shadow_tables.is_empty());
-        all.map(|statement| statement.shadow_tables.iter().map(|it| it.table.table.as_str()).collect()).collect()
+        let all = plan.statements.iter().filter(|statement| !statement.shadow_tables().is_empty());
+        all.map(|statement| statement.shadow_tables().iter().map(|it| it.table.table.as_str()).collect()).collect()
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn a_cascading_key_is_not_dropped_by_a_copy_of_its_own() {
         let interrupted = WIDEN.replace("ALTER TABLE p", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE p");
-        assert_eq!(planned(&interrupted, &[]).statements[0].method, Method::Refuse);
+        assert_eq!(planned(&interrupted, &[]).statements[0].method(), Method::Refuse);
     }
 
     #[test]
@@ -312,7 +312,7 @@ mod tests {
     fn forbidding_pt_osc_forbids_both_copies() {
         for forbidden in [Strategy::PtOsc, Strategy::ShadowTable] {
             let plan = planned("ALTER TABLE p MODIFY price DECIMAL(12,1)", &[forbidden]);
-            assert_eq!(plan.statements[0].method, Method::Refuse);
+            assert_eq!(plan.statements[0].method(), Method::Refuse);
         }
     }
 
@@ -325,7 +325,7 @@ mod tests {
             ("ALTER TABLE p MODIFY price BIT(9)", "Only ALTER TABLE itself"),
         ] {
             let statement = &planned(sql, &[]).statements[0];
-            assert_eq!(statement.method, Method::Refuse, "{sql}");
+            assert_eq!(statement.method(), Method::Refuse, "{sql}");
             assert!(statement.why().contains(why), "{sql}: {}", statement.why());
         }
     }

@@ -42,7 +42,9 @@ impl Analyzer<'_> {
         let as_written = LazyCell::new(|| build(whole.statements.clone(), situation).statements);
         let is_one_copy = |written: usize| {
             let mut all = whole.statements.iter().zip(as_written.iter());
-            all.any(|(analysis, planned)| analysis.part_of.written == written && planned.method == Method::ShadowTable)
+            all.any(|(analysis, planned)| {
+                analysis.part_of.written == written && planned.method() == Method::ShadowTable
+            })
         };
         for _ in 0..ROUNDS {
             let mut after = fresh.clone();
@@ -54,8 +56,8 @@ impl Analyzer<'_> {
                 let PartOf { written, number, .. } = analysis.part_of;
                 // Parts of which one needs a copy of the table are not worth it where one copy can run the whole statement.
                 let is_copied =
-                    planned.method == Method::ShadowTable && !is_changed_together(planned) && is_one_copy(written);
-                if planned.method != Method::Refuse && !is_copied
+                    planned.method() == Method::ShadowTable && !is_changed_together(planned) && is_one_copy(written);
+                if planned.method() != Method::Refuse && !is_copied
                     || analysis.role != StatementRole::Change
                     || given_up.contains(&written)
                 {
@@ -99,7 +101,7 @@ const ROUNDS: usize = 8;
 fn cheaper(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
     let plan = build(analyses.to_vec(), situation);
     let expensive = analyses.iter().zip(plan.statements).filter(|(analysis, planned)| {
-        planned.method != Method::Toi && analysis.part_of.of == 1 && !is_changed_together(planned)
+        planned.method() != Method::Toi && analysis.part_of.of == 1 && !is_changed_together(planned)
     });
     let parts = expensive.filter_map(|(analysis, planned)| Some((analysis.part_of.written, planned.split?)));
     parts.map(|(written, split)| (written, split.statements.into_iter().map(|part| part.sql).collect())).collect()

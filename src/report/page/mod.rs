@@ -286,7 +286,7 @@ impl<'a> Facts<'a> {
         let _ = write!(
             html,
             "<div class=\"statement\">\n<header><span class=\"pill\">{}</span><b>{}</b><span>{}{}:{}</span></header>\n",
-            words::method(statement.method),
+            words::method(statement.method()),
             escaped(statement.effect.object.as_deref().unwrap_or(statement.effect.kind.name())),
             escaped(&algorithm),
             escaped(&statement.source.file),
@@ -328,7 +328,7 @@ impl<'a> Facts<'a> {
             })
             .collect();
         let estimate = &statement.estimate;
-        let planned = if statement.method == Method::Rsu {
+        let planned = if statement.method() == Method::Rsu {
             estimate.node_seconds
         } else {
             estimate.node_seconds.or(estimate.total_seconds)

@@ -76,13 +76,13 @@ pub(super) fn title(story: &Story, plan: Option<&Plan>) -> String {
     let sent: Vec<_> = plan.statements.iter().filter(|statement| statement.touches_cluster()).collect();
     let mut objects: Vec<&str> = sent.iter().filter_map(|statement| statement.effect.object.as_deref()).collect();
     objects.dedup();
-    let mut methods: Vec<&str> = sent.iter().map(|statement| method(statement.method)).collect();
+    let mut methods: Vec<&str> = sent.iter().map(|statement| method(statement.method())).collect();
     methods.dedup();
     match (&sent[..], &objects[..]) {
         ([only], _) => {
             let kind = only.effect.kind.name().replace('_', " ").to_uppercase();
             let object = only.effect.object.as_deref().unwrap_or_default();
-            format!("{kind} {object}, {}", method(only.method))
+            format!("{kind} {object}, {}", method(only.method()))
         }
         (_, [only]) => format!("{} on {only}", count(sent.len(), "change")),
         _ => format!("{} on {}", count(sent.len(), "change"), count(objects.len(), "object")),

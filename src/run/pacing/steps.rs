@@ -40,7 +40,7 @@ impl Step {
             return Self::fenced(plan, pass, last);
         }
         let statements = plan.statements_of(pass);
-        let method = statements.first().map_or(Method::Toi, |first| first.method);
+        let method = statements.first().map_or(Method::Toi, |first| first.method());
         let (what, all) = (numbers(&statements), worst(plan, &statements));
         let destroys = statements.iter().any(|one| !one.destroys.is_empty());
         let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
@@ -59,8 +59,7 @@ impl Step {
                 in_chunks: false,
             },
             Before::Statement => {
-                let divisible =
-                    matches!(statements[..], [one] if one.rows.as_ref().is_some_and(|it| it.parts.is_some()));
+                let divisible = matches!(statements[..], [one] if one.rows().is_some_and(|it| it.parts.is_some()));
                 let holds = holds(None, destroys && !method.swaps());
                 Self { name: what, holds, seconds: all, in_chunks: method.swaps() || divisible }
             }
@@ -89,9 +88,9 @@ impl Step {
     fn fenced(plan: &Plan, first: usize, last: usize) -> Self {
         let statements: Vec<_> = (first..=last).flat_map(|pass| plan.statements_of(pass)).collect();
         let mut holds = Vec::new();
-        holds.extend(statements.iter().any(|one| one.method.swaps()).then_some(Hold::Swap));
+        holds.extend(statements.iter().any(|one| one.method().swaps()).then_some(Hold::Swap));
         holds.extend(statements.iter().any(|one| !one.destroys.is_empty()).then_some(Hold::DataLoss));
-        holds.extend(statements.iter().any(|one| one.method == Method::Rsu).then_some(Hold::Node));
+        holds.extend(statements.iter().any(|one| one.method() == Method::Rsu).then_some(Hold::Node));
         Self { name: numbers(&statements), holds, seconds: worst(plan, &statements), in_chunks: false }
     }
 }
@@ -122,7 +121,8 @@ fn uncertainty(plan: &Plan) -> f64 {
 fn worst(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
     let settling = plan.nodes.len().saturating_sub(1) as f64 * plan.policy.settle.as_secs_f64();
     let work = |one: &&PlannedStatement| {
-        let aside = one.estimate.verify_seconds.unwrap_or(0.0) + if one.method == Method::Rsu { settling } else { 0.0 };
+        let aside =
+            one.estimate.verify_seconds.unwrap_or(0.0) + if one.method() == Method::Rsu { settling } else { 0.0 };
         (one.estimate.total_seconds.unwrap_or(0.0) - aside).max(0.0)
     };
     statements.iter().map(work).sum::<f64>() * uncertainty(plan)
@@ -169,7 +169,7 @@ mod tests {
         let copy = ("statement 2".to_owned(), Vec::new(), 0.0);
         let swap = ("the swap of statement 2".to_owned(), vec![Hold::Swap], 3.0);
         assert_eq!(
-            steps(&[("RSU", Value::Null), ("PT-OSC", Value::Null)]),
+            steps(&[("RSU", Value::Null), ("SHADOW-TABLE", Value::Null)]),
             [node("n1"), node("n2"), node("n3"), copy, swap]
         );
     }

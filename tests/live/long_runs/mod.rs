@@ -267,8 +267,12 @@ async fn row_change() -> Result<(), Error> {
     assert_eq!(changed().await, before);
 
     drop(run);
+    // The lock on its last row keeps the run from ending before the throttle has answered.
+    let mut holder = first.connect().await?;
+    holder.query_drop("begin; select 1 from app.t order by id desc limit 1 for update").await.unwrap();
     let id = schema_with(config, &["resume", "--detach"]).expect_code(0).stdout;
     says(config, &["throttle", "100%"], 0, &format!("Run {} changes and copies rows 100%", id.trim()));
+    holder.disconnect().await.unwrap();
     schema_with(config, &["status", "--follow"]).expect_code(0);
     says(config, &["history", id.trim()], 0, " done ");
     assert_eq!(first.value("select concat(min(a), max(a)) from app.t").await?.as_deref(), Some("11"));

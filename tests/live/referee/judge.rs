@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::case::Case;
-use super::run::{Run, abort, plan, run};
+use super::run::{Run, abort, false_advice, plan, run};
 use super::servers::{DATABASE, Servers, Trouble, load};
 use super::snapshot::Snapshot;
 use super::twin::{Twin, answers};
@@ -238,7 +238,15 @@ async fn compare(
             return Ok(match twin.error {
                 Some(error) => Verdict::new(Outcome::Failed, error),
                 None if run.code == 5 => Verdict::new(Outcome::Undone, run.ending()),
-                None => Verdict::new(Outcome::Refused, planned().await?.refusal().unwrap_or_else(|| run.ending())),
+                None => {
+                    let plan = planned().await?;
+                    match false_advice(&servers.cluster, case, &plan).await? {
+                        found if found.is_empty() => {
+                            Verdict::new(Outcome::Refused, plan.refusal().unwrap_or_else(|| run.ending()))
+                        }
+                        found => different(found),
+                    }
+                }
             });
         }
         if !migrate {

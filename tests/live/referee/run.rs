@@ -51,8 +51,39 @@ fn prepared(cluster: &Sandbox, case: &Case) -> Result<(Command, TempDir), Troubl
 
 /// The plan, on the tables as they are now.
 pub async fn plan(cluster: &Sandbox, case: &Case) -> Result<Plan, Trouble> {
+    plan_with(cluster, case, &case.words("args")).await
+}
+
+/// The advice of a refusal that a user would follow in vain. Advice that names no option is prose, and is not followed.
+pub async fn false_advice(cluster: &Sandbox, case: &Case, refused: &Plan) -> Result<Vec<String>, Trouble> {
+    let mut found = Vec::new();
+    for (at, statement) in refused.statements().enumerate().filter(|(_, statement)| statement["method"] == "REFUSE") {
+        for text in list(&statement["alternatives"]).filter_map(|advice| advice["text"].as_str()) {
+            let words: Vec<&str> = text.split_whitespace().map(|word| word.trim_end_matches('.')).collect();
+            let advised = words.windows(2).filter(|two| ["--method", "--accept"].contains(&two[0])).flatten().copied();
+            let mut options = case.words("args");
+            if let Some(method) =
+                options.iter().position(|word| *word == "--method").filter(|_| text.contains("--method"))
+            {
+                options.drain(method..method + 2);
+            }
+            options.extend(advised);
+            if options != case.words("args") {
+                let followed = plan_with(cluster, case, &options).await?;
+                // With another method the plan may split a statement, so it is found by its line.
+                let mut same = followed.statements().filter(|other| other["line"] == statement["line"]).peekable();
+                if same.peek().is_none() || same.all(|other| other["method"] == "REFUSE") {
+                    found.push(format!("statement {} is refused after its advice too: {text}", at + 1));
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+async fn plan_with(cluster: &Sandbox, case: &Case, options: &[&str]) -> Result<Plan, Trouble> {
     let (mut command, _folder) = prepared(cluster, case)?;
-    command.args(["plan", "--format", "json", "--database", DATABASE]).args(case.words("args")).arg("migration.sql");
+    command.args(["plan", "--format", "json", "--database", DATABASE]).args(options).arg("migration.sql");
     Ok(Plan(serde_json::from_slice(&command.output().await?.stdout).unwrap_or_default()))
 }
 

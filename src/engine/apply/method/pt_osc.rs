@@ -52,7 +52,7 @@ impl<'a> PtOsc<'a> {
     /// The driver for the current pass; `None` if the pass does not use pt-osc.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let statement = cx.statement(0)?;
-        let copy = statement.copy.as_ref()?;
+        let copy = statement.copy()?;
         Some(Self { statement: statement.index, copy, names: Names::of(cx.run.id(), copy) })
     }
 
@@ -374,7 +374,7 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
 
 /// Logs DROP TRIGGER for replicas, which got the tool's triggers through TOI. After a swap they go with the old table instead.
 async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(), ClusterError> {
-    let all = cx.statement(0).and_then(|statement| statement.copy.as_ref()).map(TableCopy::triggers);
+    let all = cx.statement(0).and_then(|statement| statement.copy()).map(TableCopy::triggers);
     let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
     for trigger in all.iter().flatten() {
         // A trigger of that name that still exists belongs to somebody else.

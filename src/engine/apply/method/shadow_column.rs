@@ -13,7 +13,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
-use crate::plan::{GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
+use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
 /// The interval for polling the process list for statements on the hidden column.
@@ -44,7 +44,7 @@ impl<'a> ShadowColumnDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow column.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let (statement, (_, _, before)) = (cx.statement(0)?, cx.text(0, Direction::Forward)?);
-        Some(Self { statement, change: statement.shadow_column.as_ref()?, before })
+        Some(Self { statement, change: statement.shadow_column()?, before })
     }
 
     /// Adds the shadow column and its triggers, and backfills it until every row is up to date.
@@ -74,12 +74,9 @@ impl<'a> ShadowColumnDriver<'a> {
             return Ok(Answer::Failed(apart(change)));
         }
         // Backfill before the triggers exist: a value that does not fit then fails the run, and no client's write.
-        let rows = RowWork::in_chunks(statement.index, change.parts.clone());
-        backfill::in_chunks(
-            cx,
-            &PlannedStatement { execute: change.fill.clone(), rows: Some(rows), ..statement.clone() },
-        )
-        .await?;
+        let execution = Execution::Rows { rows: Box::new(RowWork::in_chunks(statement.index, change.parts.clone())) };
+        backfill::in_chunks(cx, &PlannedStatement { execute: change.fill.clone(), execution, ..statement.clone() })
+            .await?;
         let again = Sweep {
             statement: statement.index,
             all: Vec::new(),

@@ -197,7 +197,7 @@ pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
 pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
     let carries = |one: &PlannedStatement| {
         one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
-            || one.rows.as_ref().is_some_and(|rows| rows.needs_session)
+            || one.rows().is_some_and(|rows| rows.needs_session)
     };
     cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
 }

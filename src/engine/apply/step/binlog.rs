@@ -158,12 +158,12 @@ pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
     let mut all = Vec::new();
     for statement in &plan.statements {
-        all.extend(statement.guards.iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
-        all.extend(statement.shadow_column.iter().flat_map(|change| &change.triggers));
+        all.extend(statement.guards().into_iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
+        all.extend(statement.shadow_column().into_iter().flat_map(|change| &change.triggers));
         all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
     }
     let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();
-    for table in plan.statements.iter().flat_map(|statement| &statement.shadow_tables) {
+    for table in plan.statements.iter().flat_map(|statement| statement.shadow_tables()) {
         names.extend(table.rows.mirrors.iter().map(|mirror| (table.table.database.as_str(), mirror.trigger.as_str())));
     }
     names.sort_unstable();

@@ -48,7 +48,7 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
 /// The `slave_type_conversions` value that the current pass needs, if any.
 pub(crate) fn setting(cx: &Context<'_>) -> Option<String> {
     let statements = cx.statements();
-    statements.iter().find_map(|one| one.conversion_window.as_ref()).map(|window| window.setting.clone())
+    statements.iter().find_map(|one| one.conversion_window()).map(|window| window.setting.clone())
 }
 
 /// Advice on how to restart a node that is down while the conversion window is open.

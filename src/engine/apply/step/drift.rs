@@ -25,7 +25,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
             known.remove(table);
         }
         // pt-osc renames constraints, so the rehearsed definition does not apply.
-        if statement.method == Method::PtOsc {
+        if statement.method() == Method::PtOsc {
             copied.extend(&statement.effect.tables);
         }
         for left in statement.rehearsal.leaves.iter().filter(|left| !copied.contains(&left.table)) {
@@ -177,8 +177,8 @@ mod tests {
             (["TOI", "TOI"], 1, Some(1)),
             (["TOI", "TOI"], 2, None),
             (["TOI", "TOI"], 3, Some(2)),
-            (["PT-OSC", "TOI"], 3, None),
-            (["TOI", "PT-OSC"], 3, None),
+            (["SHADOW-TABLE", "TOI"], 3, None),
+            (["TOI", "SHADOW-TABLE"], 3, None),
         ] {
             let known = foreseen(&plan(methods), pass);
             let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));

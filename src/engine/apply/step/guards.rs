@@ -37,7 +37,7 @@ pub(crate) fn is_among(there: &[(String, String)], object: &GuardObject) -> bool
 /// The guards of the pass, each with the place of its statement.
 fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
     let statements = cx.statements();
-    statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards.as_ref()?))).collect()
+    statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards()?))).collect()
 }
 
 /// Whether a node has all cluster-wide guard triggers, and whether it has all those that only changed nodes get.

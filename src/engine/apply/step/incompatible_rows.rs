@@ -134,6 +134,6 @@ impl RowChecks {
 
 fn guards(cx: &Context<'_>) -> Vec<String> {
     let statements = cx.statements();
-    let windows = statements.iter().filter_map(|statement| statement.conversion_window.as_ref());
+    let windows = statements.iter().filter_map(|statement| statement.conversion_window());
     windows.flat_map(|window| window.guards.clone()).collect()
 }

@@ -7,8 +7,8 @@ use crate::run::{Answer, Fault, FaultKind};
 
 /// Looks at the tables of the present pass again. Returns `Some` if its statement must not be sent.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Option<Answer> {
-    let statement = cx.statement(0).filter(|one| one.method == Method::Toi)?;
-    let (model, planned, rates) = (statement.stall_model?, statement.estimate.stall_seconds?, cx.plan.rates?);
+    let statement = cx.statement(0).filter(|one| one.method() == Method::Toi)?;
+    let (model, planned, rates) = (statement.stall_model()?, statement.estimate.stall_seconds?, cx.plan.rates?);
     let seen = async { tables(cx.nodes.writer_observer().await?, Tables::Named(&statement.effect.names)).await };
     let stall = match seen.await {
         Ok(seen) => model.outgrown(seen.tables.values(), planned, &rates, cx.plan.policy.max_stall)?,

@@ -18,7 +18,7 @@ use crate::verify::indexes::IndexCheck;
 /// The new indexes of each table, by their columns in lower case: the server may have chosen their names.
 fn rolled_indexes(plan: &Plan) -> BTreeMap<&TableName, Vec<Vec<String>>> {
     let mut tables: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for statement in plan.statements.iter().filter(|statement| statement.method == Method::Rsu) {
+    for statement in plan.statements.iter().filter(|statement| statement.method() == Method::Rsu) {
         let Some(table) = statement.effect.tables.first() else { continue };
         let added = statement.effect.operations.iter().filter(|one| ["add_index", "add_unique"].contains(&&*one.op));
         for clause in added {

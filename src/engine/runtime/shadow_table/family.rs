@@ -8,11 +8,11 @@ use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::model::{Column, ColumnType, same_name};
 use crate::ddl::{Reason, column_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::{Link, Method, Plan};
+use crate::plan::{CHANGE_TOGETHER, Link, Method, Plan};
 
 /// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
 pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
-    for planned in plan.statements.iter_mut().filter(|planned| planned.method == Method::Refuse) {
+    for planned in plan.statements.iter_mut().filter(|planned| planned.method() == Method::Refuse) {
         // Errors 1832 and 1833, as the server or the rules word them.
         let is_tied =
             ["used in a foreign key", "cannot get another type"].iter().any(|words| planned.why().contains(words));
@@ -25,7 +25,7 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) 
         if let Ok(Some(sql)) = connector.observe(node, whole).await {
             let text =
                 format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
-            planned.alternatives.insert(0, Reason::new("change-together", text));
+            planned.alternatives.insert(0, Reason::new(CHANGE_TOGETHER, text));
         }
     }
 }

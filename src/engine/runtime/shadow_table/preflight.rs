@@ -15,8 +15,8 @@ pub(crate) async fn rule_out(
     analyses: &mut [Analysis],
 ) -> bool {
     let mut ruled_out = false;
-    for (planned, analysis) in plan.statements.iter().zip(analyses).filter(|(it, _)| !it.shadow_tables.is_empty()) {
-        let tables = &planned.shadow_tables;
+    for (planned, analysis) in plan.statements.iter().zip(analyses).filter(|(it, _)| !it.shadow_tables().is_empty()) {
+        let tables = planned.shadow_tables();
         let mut objection =
             seen_nodes(nodes).find_map(|(_, facts)| tables.iter().find_map(|table| lacking(table, facts)));
         if objection.is_none() {

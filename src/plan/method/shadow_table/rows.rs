@@ -77,6 +77,7 @@ impl RowCopy {
                 stamps: false,
                 in_order: false,
                 only_where: None,
+                reads_itself: false,
             },
             backfill,
             lock: (format!("SELECT COUNT(*) FROM {from} WHERE"), mode.to_owned()),

@@ -28,7 +28,7 @@ pub(super) async fn run(
     statement: &PlannedStatement,
     mark: Option<Mark>,
 ) -> Result<Count, ClusterError> {
-    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(Count::default()) };
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(Count::default()) };
     if mark.is_some() {
         open.advance(cx.plan, statement.index, statement.index).await?;
     }
@@ -46,10 +46,10 @@ pub(super) async fn run(
         report_started(cx, open.session.node(), statement);
     }
     // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
-    if !parts.stamps && triggers(cx, parts).await?.is_empty() {
+    if !parts.stamps && triggers(cx, &parts.table).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let of_copy = statement.rows.as_ref().and_then(|rows| rows.lock.clone());
+    let of_copy = statement.rows().and_then(|rows| rows.lock.clone());
     let round_trip = open.session.round_trip();
     let (mut pace, expected) = match of_copy {
         Some(_) => (ChunkSize::for_copy(round_trip), Some(estimated_rows(&mut open.session, parts).await?)),

@@ -105,7 +105,7 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
         return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
     }
     let marks = Marks::of(cx, first.index).await?;
-    let divisible = first.rows.as_ref().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
     let (mut retries, mut is_over_limit) = (Retries::default(), false);
     let (mut open, count) = loop {
         let mut open = MigrationSession::take(cx).await?;
@@ -114,7 +114,7 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
         let done = match (&mark, divisible) {
             (Some(mark), _) if mark.done => Ok(Count { changed: mark.changed, matched: mark.changed }),
             (Some(_), Some(_)) => chunks::run(cx, &mut open, &marks, first, mark).await,
-            _ if statements.iter().filter_map(|one| one.rows.as_ref()).any(RowWork::commits_itself) => {
+            _ if statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself) => {
                 as_written(cx, &mut open, &marks, statements, mark).await
             }
             (None, Some(rows)) if needs_parts(cx, &mut open, first, rows, attempt).await? => {
@@ -216,12 +216,12 @@ async fn transaction(
             if let Some(sql) = locking(cx, statement).filter(|_| is_alone) {
                 lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
             }
-            match statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) {
+            match statement.rows().and_then(|rows| rows.parts.as_ref()) {
                 Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
                 None => open.execute(&statement.execute, looks_back(statement)).await,
             }
         };
-        let is_explicit = statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some());
+        let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
         match done.await {
             Ok(outcome) => count.add(&outcome),
             // Commit the earlier statements, as autocommit would have. Not in the first pass, where the run can still leave
@@ -269,7 +269,7 @@ async fn as_written(
         open.reach(cx, statement).await?;
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
-            if statement.rows.as_ref().is_some_and(|rows| rows.transaction.is_some()) {
+            if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
                 open.session.query("START TRANSACTION").await?;
             }
         }
@@ -293,7 +293,7 @@ pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement
 }
 
 fn looks_back(statement: &PlannedStatement) -> bool {
-    statement.rows.as_ref().is_some_and(|rows| rows.needs_session)
+    statement.rows().is_some_and(|rows| rows.needs_session)
 }
 
 fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement) {
@@ -309,7 +309,7 @@ async fn begin(
     is_alone: bool,
     start: &str,
 ) -> Result<(), ClusterError> {
-    let own_isolation = statement.rows.as_ref().is_some_and(|rows| rows.own_isolation);
+    let own_isolation = statement.rows().is_some_and(|rows| rows.own_isolation);
     let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
     session.query_all(&format!("{level}{start}")).await.map(drop)
 }
@@ -317,7 +317,7 @@ async fn begin(
 /// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
 /// time, so without the lock it could go backwards on a row that a client changes meanwhile.
 fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
-    statement.rows.as_ref()?.parts.as_ref().filter(|parts| parts.stamps)?;
+    statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
     let (sql, dialect) = (&statement.execute, cx.plan.dialect());
     Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
 }

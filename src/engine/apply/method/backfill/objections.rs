@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{ClusterError, Session};
-use crate::dml::{Chunks, Verb, assigned_by_trigger, change};
+use crate::dml::{Verb, assigned_by_trigger, change};
 use crate::engine::apply::context::Context;
 use crate::engine::scratch::session::LIMIT;
 use crate::plan::PlannedStatement;
@@ -16,12 +16,11 @@ pub(super) struct Trigger {
     body: String,
 }
 
-/// The user's triggers on the chunked table, without this program's guard triggers.
-pub(super) async fn triggers(cx: &mut Context<'_>, parts: &Chunks) -> Result<Vec<Trigger>, ClusterError> {
+/// The user's triggers on a table, without this program's guard triggers.
+pub(super) async fn triggers(cx: &mut Context<'_>, table: &TableName) -> Result<Vec<Trigger>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
                             FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
-    let rows =
-        cx.nodes.writer_observer().await?.query_with(TRIGGERS, (&parts.table.database, &parts.table.table)).await?;
+    let rows = cx.nodes.writer_observer().await?.query_with(TRIGGERS, (&table.database, &table.table)).await?;
     let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
     let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
     all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));
@@ -34,7 +33,7 @@ pub(super) async fn objection(
     session: &mut Session,
     statement: &PlannedStatement,
 ) -> Result<Option<String>, ClusterError> {
-    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
     let dialect = cx.plan.dialect();
     let verb = change(&statement.execute, dialect).map(|change| change.verb);
     if verb == Some(Verb::Delete)
@@ -45,16 +44,21 @@ pub(super) async fn objection(
     if matches!(verb, Some(Verb::Update | Verb::Delete)) && may_fail_safe_updates(session, &statement.execute).await? {
         return Ok(Some("sql_safe_updates would let every chunk pass, and may reject the whole statement".to_owned()));
     }
+    if let Some(table) = statement.table().filter(|_| parts.reads_itself)
+        && let Some(trigger) = triggers(cx, &table).await?.first()
+    {
+        return Ok(Some(format!("it reads its own table, which the trigger `{}` may change", trigger.name)));
+    }
     if verb == Some(Verb::Update) {
         let moves = |trigger: &Trigger| {
             trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
         };
-        if let Some(trigger) = triggers(cx, parts).await?.into_iter().find(moves) {
+        if let Some(trigger) = triggers(cx, &parts.table).await?.into_iter().find(moves) {
             return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
         }
     }
     // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
-    if parts.in_order && !statement.rows.as_ref().is_some_and(|rows| rows.large) {
+    if parts.in_order && !statement.rows().is_some_and(|rows| rows.large) {
         let plan = session.one(&format!("EXPLAIN {}", statement.execute), LIMIT).await?;
         let Some(first) = plan.first() else { return Ok(None) };
         let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);

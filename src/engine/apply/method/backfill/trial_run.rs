@@ -25,7 +25,7 @@ pub(super) async fn run(
     open: &mut MigrationSession,
     statement: &PlannedStatement,
 ) -> Result<(), ClusterError> {
-    let Some(parts) = statement.rows.as_ref().and_then(|rows| rows.parts.as_ref()) else { return Ok(()) };
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(()) };
     if !leaves_no_trace(cx, statement).await? {
         return Ok(());
     }

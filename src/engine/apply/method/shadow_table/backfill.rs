@@ -10,7 +10,7 @@ use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
-use crate::plan::{KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
+use crate::plan::{Execution, KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
 use crate::run::{Fault, FaultKind};
 
 /// How often a table is backfilled if rows are missing afterwards. A cascade can move a row behind the chunks, and fires no trigger.
@@ -184,7 +184,7 @@ impl ShadowTableDriver<'_> {
             index: table.statement,
             source: StatementSource { session, ..source.clone() },
             execute: table.rows.backfill.clone(),
-            rows: Some(RowWork { lock: Some(table.rows.lock.clone()), ..work }),
+            execution: Execution::Rows { rows: Box::new(RowWork { lock: Some(table.rows.lock.clone()), ..work }) },
             ..self.statement.clone()
         };
         loop {

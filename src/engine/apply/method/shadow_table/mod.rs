@@ -60,9 +60,9 @@ pub(crate) struct ShadowTableDriver<'a> {
 impl<'a> ShadowTableDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow table.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
-        let statement = cx.statement(0).filter(|statement| !statement.shadow_tables.is_empty())?;
+        let statement = cx.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
         let before = cx.text(0, Direction::Forward).map(|(_, _, before)| before).unwrap_or_default();
-        Some(Self { statement, tables: &statement.shadow_tables, before })
+        Some(Self { statement, tables: statement.shadow_tables(), before })
     }
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.

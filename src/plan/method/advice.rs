@@ -1,0 +1,67 @@
+//! Plans each advice that names options before a refusal prints it, and puts the best advice first.
+
+use std::collections::HashMap;
+
+use super::alternatives::APPEND_MEMBERS;
+use super::decide::{INSTALL_COPY_TOOL, METHOD_AUTO};
+use super::swaps::CHANGE_TOGETHER;
+use crate::ddl::Reason;
+use crate::plan::{COPY_TOOL, Method, Override, Plan};
+use crate::reason_code::TOI_IN_A_WINDOW;
+
+/// The `--method` and the `--accept` codes of a command.
+type Options = (Override, Vec<String>);
+
+/// Removes from refused statements the advice that would be refused too. `replan` plans the migration with other options.
+pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String]) -> Plan) {
+    let given: Options = (plan.wanted, plan.accepted.clone());
+    let refused = |plan: &Plan| Vec::from_iter(plan.statements.iter().map(|it| it.method() == Method::Refuse));
+    let (before, mut planned) = (refused(plan), HashMap::<Options, Plan>::new());
+    for (at, statement) in plan.statements.iter_mut().enumerate().filter(|(at, _)| before[*at]) {
+        statement.alternatives.retain_mut(|advice| {
+            let Some(mut options) = advised(advice, &given) else { return true };
+            loop {
+                let then = planned.entry(options.clone()).or_insert_with(|| replan(options.0, &options.1));
+                // `--method` holds for the whole migration, so it may get another statement refused.
+                let is_in_the_way = |other: usize| other == at || !before[other];
+                let mut refusals = then.statements.iter().enumerate().filter(|(_, it)| it.method() == Method::Refuse);
+                let Some((_, refusal)) = refusals.find(|(other, _)| is_in_the_way(*other)) else { return true };
+                let Some(code) = refusal.open.iter().find(|code| !options.1.contains(code)) else { return false };
+                advice.text = format!("{} It also needs --accept {code}.", advice.text);
+                options.1.push(code.clone());
+            }
+        });
+        statement.alternatives.sort_by_key(rank);
+    }
+}
+
+/// The options of the command that follows an advice; `None` if the advice names none.
+fn advised(advice: &Reason, given: &Options) -> Option<Options> {
+    if advice.code == METHOD_AUTO {
+        return Some((Override::Auto, given.1.clone()));
+    }
+    // This advice quotes the user's SQL, in which anything may stand.
+    if [CHANGE_TOGETHER, APPEND_MEMBERS, "split"].contains(&advice.code.as_str()) {
+        return None;
+    }
+    let words: Vec<&str> = advice.text.split_whitespace().map(|word| word.trim_end_matches('.')).collect();
+    let mut options = given.clone();
+    for two in words.windows(2) {
+        match two {
+            ["--method", method] => options.0 = serde_json::from_value((*method).into()).ok()?,
+            ["--accept", code] => options.1.push((*code).to_owned()),
+            _ => {}
+        }
+    }
+    (options != *given).then_some(options)
+}
+
+/// Advice that costs the application nothing comes first, and a stall of the cluster last.
+fn rank(advice: &Reason) -> u8 {
+    match advice.code.as_str() {
+        CHANGE_TOGETHER | APPEND_MEMBERS | METHOD_AUTO => 0,
+        INSTALL_COPY_TOOL | COPY_TOOL => 1,
+        TOI_IN_A_WINDOW => 3,
+        _ => 2,
+    }
+}
