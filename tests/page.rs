@@ -190,6 +190,7 @@ fn roll(fails: bool) -> Story {
         .map(|(node, ..)| json!({ "statement": 2, "node": node, "seconds": 44.0 + node.len() as f64 }))
         .collect();
     Story {
+        results: Vec::new(),
         run: "20261130-090000-358ed9".into(),
         kind: "apply".into(),
         state: if fails { "stopped" } else { "done" }.into(),
@@ -320,6 +321,7 @@ fn upgrade() -> Story {
         ..Note::default()
     };
     Story {
+        results: Vec::new(),
         run: "20261130-090000-358ed9".into(),
         kind: "upgrade".into(),
         state: "stopped".into(),

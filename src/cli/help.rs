@@ -22,7 +22,7 @@ fn codes(name: &str) -> &'static [ExitCode] {
         "lint" => &[Done, No, Usage],
         "plan" | "verify" => &[Done, No, Usage, Refused, Unobservable],
         "status" | "history" | "init" | "answer" | "pause" | "throttle" => &[Done, Usage, Refused, Unobservable],
-        "apply" | "restore" | "purge" | "resume" | "abort" | "upgrade" | "balancer" => {
+        "apply" | "revert" | "restore" | "purge" | "resume" | "abort" | "upgrade" | "balancer" => {
             &[Done, No, Usage, Refused, Unobservable, Undone, Resumable, Unknown]
         }
         _ => &[],
@@ -35,9 +35,9 @@ fn with_codes(command: Command, name: &str, codes: &[ExitCode]) -> Command {
     }
     let own = command.get_after_help().map(|text| format!("{text}\n\n")).unwrap_or_default();
     // Only the plan of an upgrade answers with no.
-    let lines = codes
-        .iter()
-        .filter(|code| **code != ExitCode::No || !matches!(name, "apply" | "restore" | "purge" | "resume" | "abort"));
+    let lines = codes.iter().filter(|code| {
+        **code != ExitCode::No || !matches!(name, "apply" | "revert" | "restore" | "purge" | "resume" | "abort")
+    });
     let lines: Vec<String> = lines.map(|code| format!("  {}  {}", code.number(), code.meaning())).collect();
     let inner: Vec<String> = command.get_subcommands().map(|inner| inner.get_name().to_owned()).collect();
     let command = command.after_help(format!("{own}Exit codes:\n{}", lines.join("\n")));

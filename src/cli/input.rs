@@ -1,11 +1,12 @@
 //! `FILE`, `FOLDER`, `-` or `-e SQL`: where the statements come from.
 
+use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
 use super::{beside, folder};
 use crate::config::{self, read_all};
 use crate::failure::Failure;
-use crate::migration::{FileId, Text, in_order, name_of};
+use crate::migration::{FileId, Rank, Text, in_order, name_of};
 
 /// Where the statements come from.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -22,6 +23,12 @@ impl InputArgs {
     /// The folder, where one is named.
     pub(super) fn folder(&self) -> Option<&Path> {
         self.files.iter().find(|path| path.is_dir()).map(PathBuf::as_path)
+    }
+
+    /// The same input, with each file replaced by the one beside it that undoes it, where there is one.
+    pub(super) fn with_down_files(&self) -> Self {
+        let files = self.files.iter().map(|path| down_file(path).unwrap_or_else(|| path.clone()));
+        Self { files: files.collect(), execute: self.execute.clone() }
     }
 
     /// Reads everything. Files whose names define an order are sorted in that order, as `lint` has them; a shell puts
@@ -53,6 +60,20 @@ impl InputArgs {
         }
         Ok(inputs)
     }
+}
+
+/// `U4__x.sql` for `V4__x.sql`, and `x.down.sql` for `x.up.sql`.
+fn down_file(up: &Path) -> Option<PathBuf> {
+    let name = up.file_name()?.to_str().filter(|name| up.is_file() && !Rank::of(name).is_down)?;
+    let paired = name.strip_suffix("up.sql").map(|stem| up.with_file_name(format!("{stem}down.sql")));
+    paired.filter(|down| down.is_file()).or_else(|| {
+        let undoes = |other: &String| {
+            Rank::of(other).is_down && Rank::of(other).compare(&Rank::of(name)) == Some(Ordering::Equal)
+        };
+        let beside = up.with_file_name(".").read_dir().ok()?.flatten();
+        let mut found = beside.filter_map(|entry| entry.file_name().into_string().ok()).filter(undoes);
+        found.find(|other| other.ends_with(".sql")).map(|down| up.with_file_name(down))
+    })
 }
 
 /// Reads a file that the journal knows by that name.

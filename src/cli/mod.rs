@@ -29,7 +29,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
 use commands::{
     abort, answer, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, pause, plan,
-    purge, report, restore, resume, rules, sandbox, status, throttle, upgrade, uses, verify,
+    purge, report, restore, resume, revert, rules, sandbox, status, throttle, upgrade, uses, verify,
 };
 use terminal::output;
 
@@ -79,6 +79,7 @@ enum Command {
     Throttle(throttle::Args),
     Resume(resume::Args),
     Abort(abort::Args),
+    Revert(revert::Args),
     Status(status::Args),
     Verify(verify::Args),
     History(history::Args),
@@ -147,6 +148,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Throttle(args) => throttle::run(args, global),
         Command::Resume(args) => resume::run(args, global),
         Command::Abort(args) => abort::run(args, global),
+        Command::Revert(args) => revert::run(args, global),
         Command::Status(args) => status::run(args, global),
         Command::Verify(args) => verify::run(args, global),
         Command::History(args) => history::run(args, global),

@@ -31,7 +31,7 @@ pub(super) struct RequestArgs {
     /// Record the files of the folder up to this one as applied, without running them.
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Run the file's down migration instead of its up migration.
+    /// Run the file's down migration instead of its up migration: its down section, or the file beside it that undoes it.
     #[arg(long)]
     down: bool,
     /// Whose migrations these are, such as flyway, liquibase, dbmate, goose or plain. [default: what each file shows]
@@ -76,7 +76,7 @@ impl KeepArg {
 
 /// `--method`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum MethodArg {
+pub(crate) enum MethodArg {
     /// The plan chooses.
     #[default]
     Auto,
@@ -149,7 +149,7 @@ impl RequestArgs {
     }
 
     pub(super) fn texts(&self) -> Result<Vec<Text>, Failure> {
-        let mut texts = self.input.read()?;
+        let mut texts = if self.down { self.input.with_down_files().read()? } else { self.input.read()? };
         if self.down && (texts.len() > 1 || self.input.folder().is_some()) {
             return Err(Failure::usage(
                 "`--down` takes one file. Undo changes one by one, the last one first. Nothing was changed.",

@@ -116,7 +116,7 @@ impl ClusterError {
     }
 
     /// No such database, or no such table.
-    pub(super) fn is_missing_table(&self) -> bool {
+    pub(crate) fn is_missing_table(&self) -> bool {
         matches!(self.code(), Some(server_error::BAD_DB_ERROR | server_error::NO_SUCH_TABLE))
     }
 

@@ -18,6 +18,7 @@ pub(crate) use apply::may_begin;
 pub use apply::resume::lost_members::LostMembers;
 pub(crate) use apply::resume::remaining::remaining;
 pub use apply::resume::remaining::{Remaining, Way};
+pub(crate) use apply::resume::take_over::close_mended;
 pub use apply::resume::take_over::{Takeover, forget, take_over, take_over_as};
 pub use apply::{apply, apply_paced, balancers};
 pub(crate) use commands::leftovers::leftovers;

@@ -275,6 +275,9 @@ pub enum Event {
         /// The tables whose rows were compared, and are the same on all nodes.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         rows_compared: Vec<String>,
+        /// What has become of each statement, where the run has not applied them all.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        statements: Vec<crate::run::StatementResult>,
     },
     /// Something that happens only in an upgrade.
     #[serde(untagged)]

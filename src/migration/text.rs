@@ -1,6 +1,6 @@
 //! A text that is to be planned, and what is known of it beside its bytes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
@@ -23,13 +23,23 @@ pub struct Text {
     pub databases: Vec<String>,
     /// What its calls, blocks and prepared texts run, by the offset of the statement. A server has to be asked for that.
     pub runs: BTreeMap<usize, Runs>,
+    /// The offsets of the statements that are passed over, because an earlier run has applied them.
+    pub passed: BTreeSet<usize>,
 }
 
 impl Text {
     /// A text of which nothing was asked yet.
     pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> Self {
         let (bytes, reading) = (Arc::new(bytes.into()), Reading::default());
-        Self { name: name.into(), bytes, reading, id: None, databases: Vec::new(), runs: BTreeMap::new() }
+        Self {
+            name: name.into(),
+            bytes,
+            reading,
+            id: None,
+            databases: Vec::new(),
+            runs: BTreeMap::new(),
+            passed: BTreeSet::new(),
+        }
     }
 
     /// Gives the statements of one way, and says what the text was taken for.
@@ -40,11 +50,14 @@ impl Text {
         &self,
         way: Direction,
         dialect: Dialect,
-        visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
+        mut visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
         let source = Source::new(&self.bytes);
-        MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }
-            .each(way, dialect, visit)
+        MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }.each(
+            way,
+            dialect,
+            |statement| if self.passed.contains(&statement.offset) { Ok(()) } else { visit(statement) },
+        )
     }
 
     /// Whether Flyway's settings for it say that it is not to run.

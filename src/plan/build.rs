@@ -59,6 +59,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         basis: None,
         sent: None,
         rolls_back: false,
+        reverts: None,
     }
 }
 

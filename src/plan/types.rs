@@ -334,6 +334,9 @@ pub struct Plan {
     /// These statements roll back what the migration tool sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rolls_back: bool,
+    /// The id of the run that these statements take back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reverts: Option<String>,
     pub statements: Vec<PlannedStatement>,
     /// The files, and what the journal records of them.
     #[serde(default, flatten)]

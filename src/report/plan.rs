@@ -11,7 +11,7 @@ use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
     Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Plan, PlannedStatement,
-    ROLL_GUARDED, WRITES_FENCED, seconds,
+    ROLL_GUARDED, Revert, WRITES_FENCED, seconds,
 };
 use crate::reason_code::STALL_UNKNOWN;
 
@@ -406,6 +406,21 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
     page
 }
 
+/// A line on whether `schema revert` can take the plan back, and for how long.
+fn revertible(plan: &Plan) -> String {
+    let mut stay = Vec::from_iter(Revert::of(plan, &Vec::from_iter(&plan.statements)).stays.iter().map(|it| it.0));
+    stay.dedup();
+    let kept = plan.statements.iter().flat_map(|statement| &statement.keeps).map(|keeps| &keeps.until).min();
+    match (stay.as_slice(), kept) {
+        ([], None) => "`schema revert` can take it back, until its tables are changed again.".to_owned(),
+        ([], Some(until)) => format!("`schema revert` can take it back until {}.", printable(until)),
+        ([only], _) => format!("`schema revert` cannot take back statement {only}."),
+        ([first, more @ ..], _) => {
+            format!("`schema revert` cannot take back statement {first} and {} more.", more.len())
+        }
+    }
+}
+
 fn end(page: &mut String, plan: &Plan, detail: Detail) {
     if plan.dialect().version.is_untested() {
         let _ = writeln!(page, "{}", untested(plan));
@@ -421,6 +436,9 @@ fn end(page: &mut String, plan: &Plan, detail: Detail) {
             "At the end the rows of {} are compared on all nodes{time}.",
             one_line(&compared.join(", "))
         );
+    }
+    if !plan.passes.is_empty() && !plan.nodes.is_empty() && plan.sent.is_none() && plan.reverts.is_none() {
+        let _ = writeln!(page, "{}", revertible(plan));
     }
     match plan.left_out {
         0 => {}

@@ -167,7 +167,8 @@ fn the_history_and_a_stop_at_80_columns() {
     });
     let history = at_80_columns(|style| super::run::history(std::slice::from_ref(&run), style));
     let (text, left) = ("Stopped by SIGTERM.".to_owned(), vec![half_way().words()]);
-    let ending = Ending { outcome: Outcome::Resumable, text, left, error: None, outgrown: false };
+    let ending =
+        Ending { outcome: Outcome::Resumable, text, left, error: None, outgrown: false, statements: Vec::new() };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
     insta::assert_snapshot!(format!("{history}\n{stop}"));
 }
@@ -255,6 +256,7 @@ fn the_events_of_a_run() {
             left: vec!["n2 is out of rotation".into()],
             error: None,
             outgrown: false,
+            statements: Vec::new(),
         };
         lines.push_str(&format!(
             "\n{outcome:?}: {}",

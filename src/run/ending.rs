@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, Goal, Place, RunPlan, Standing, State};
+use super::{FaultKind, Goal, Place, RunPlan, Standing, State, StatementResult, StatementState};
 use crate::failure::ExitCode;
 use crate::plan::Method;
 
@@ -82,13 +82,16 @@ pub struct Ending {
     /// Nothing was changed, because a table has outgrown the planned method. A new plan may run.
     #[serde(skip)]
     pub outgrown: bool,
+    /// What has become of each statement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statements: Vec<StatementResult>,
 }
 
 /// Derives the outcome and the closing message from the final state.
 pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
     let left = left_behind(plan, state);
     let (text, error) = state.fault.clone().map(|fault| (fault.text, fault.error)).unwrap_or_default();
-    Ending { outcome: outcome(plan, state), text, error, left, outgrown: false }
+    Ending { outcome: outcome(plan, state), text, error, left, outgrown: false, statements: state.results(plan) }
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {
@@ -185,11 +188,8 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
         return left;
     }
     if state.pass > 0 && state.goal == Goal::Back && state.fault.is_none() {
-        let stay: Vec<String> = plan.passes[..state.pass]
-            .iter()
-            .flat_map(|pass| &pass.statements)
-            .map(|statement| statement.index.to_string())
-            .collect();
+        let applied = state.results(plan).into_iter().filter(|result| result.state == StatementState::Applied);
+        let stay: Vec<String> = applied.map(|result| result.index.to_string()).collect();
         left.push(format!(
             "Statement(s) {} of the plan were complete on every node and stay. Only the unfinished change was undone.",
             stay.join(", ")

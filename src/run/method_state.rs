@@ -47,6 +47,8 @@ pub struct Copying {
 pub struct Rows {
     /// Some rows may have changed.
     pub(super) begun: bool,
+    /// The number of the statement that has failed, where the statements of the pass before it are committed.
+    pub(super) next: Option<usize>,
 }
 
 /// What a server said to a statement for all nodes.

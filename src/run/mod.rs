@@ -25,6 +25,7 @@ mod rollback;
 mod simulation;
 mod standing;
 mod state;
+mod statement_state;
 mod survey;
 mod survey_verdict;
 
@@ -39,3 +40,5 @@ pub use plan::RunPlan;
 pub use record::Record;
 pub use standing::{Holds, Standing, StatementStanding};
 pub use state::{Fault, FaultKind, Goal, Node, Place, State};
+pub(crate) use statement_state::in_words;
+pub use statement_state::{StatementResult, StatementState};

@@ -24,6 +24,8 @@ pub struct Fields {
     guards: Extent,
     #[serde(default)]
     copy: Extent,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next_statement: Option<usize>,
 }
 
 impl<M> State<M> {
@@ -48,7 +50,7 @@ impl State {
             MethodState::Copy(Copying { copy, swap }) => {
                 (fields.copy, fields.toi_unsure) = (copy, swap == Some(Reply::Unheard))
             }
-            MethodState::Rows(_) => {}
+            MethodState::Rows(rows) => fields.next_statement = rows.next,
         }
         self.clone().with(fields)
     }
@@ -57,7 +59,8 @@ impl State {
 impl Record {
     /// Restores the state from this record. `plan` says which method the pass has.
     pub fn state(self, plan: &RunPlan) -> State {
-        let Fields { sent, undoing, expensive, ref toi_error, toi_unsure, window, guards, copy } = self.method;
+        let Fields { sent, undoing, expensive, ref toi_error, toi_unsure, window, guards, copy, next_statement } =
+            self.method;
         let reply = toi_error.as_ref().map(|_| Reply::Failed).or(toi_unsure.then_some(Reply::Unheard));
         let direction = if undoing { Direction::Back } else { Direction::Forward };
         let method = match MethodState::new(plan.method(self.pass)) {
@@ -66,7 +69,7 @@ impl Record {
             MethodState::Copy(_) => {
                 MethodState::Copy(Copying { copy, swap: sent.then(|| reply.unwrap_or(Reply::Done)) })
             }
-            MethodState::Rows(_) => MethodState::Rows(Rows { begun: sent }),
+            MethodState::Rows(_) => MethodState::Rows(Rows { begun: sent, next: next_statement }),
         };
         self.with(method)
     }
@@ -106,7 +109,7 @@ mod tests {
             (Method::Rsu, "window", MethodState::Rsu(Rsu { window: Extent::Part, ..Rsu::default() })),
             (Method::Rsu, "guards", MethodState::Rsu(Rsu { guards: Extent::Part, ..Rsu::default() })),
             (Method::PtOsc, "copy sent toi_unsure", MethodState::Copy(Copying { copy: Extent::Part, swap: unheard })),
-            (Method::Rows, "sent", MethodState::Rows(Rows { begun: true })),
+            (Method::Rows, "sent", MethodState::Rows(Rows { begun: true, next: None })),
         ] {
             let pass = RunPass { method, statements: Vec::new(), window: false, guards: false, shields: false };
             let plan = RunPlan {

@@ -99,11 +99,14 @@ pub struct Fault {
     /// A row change that could have run in chunks is known to have changed no row.
     #[serde(skip)]
     pub left_nothing: bool,
+    /// The number of the row change that has failed, where those before it in its transaction were committed.
+    #[serde(skip)]
+    pub next_statement: Option<usize>,
 }
 
 impl Fault {
     pub fn new(kind: FaultKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), error: None, left_nothing: false }
+        Self { kind, text: text.into(), error: None, left_nothing: false, next_statement: None }
     }
 }
 

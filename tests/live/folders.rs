@@ -29,35 +29,35 @@ const COUPONS: (&str, &str) =
 const BONUS: (&str, &str) = ("V2__bonus.sql", "UPDATE coupon SET credit = credit + 10;\n");
 const DOUBLE: (&str, &str) = ("V10__double.sql", "UPDATE coupon SET credit = credit * 2;\n");
 
-struct Folder(TempDir);
+pub struct Folder(TempDir);
 
 impl Folder {
-    fn of(files: &[(&str, &str)]) -> Self {
+    pub fn of(files: &[(&str, &str)]) -> Self {
         let folder = Self(tempfile::tempdir().unwrap());
         files.iter().for_each(|file| drop(folder.write(*file)));
         folder
     }
 
-    fn write(&self, (name, text): (&str, &str)) -> String {
+    pub fn write(&self, (name, text): (&str, &str)) -> String {
         let path = self.0.path().join(name);
         std::fs::write(&path, text).unwrap();
         path.display().to_string()
     }
 
-    fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         self.0.path().to_str().unwrap()
     }
 
-    fn apply(&self, sandbox: &Sandbox, options: &[&str]) -> Ran {
+    pub fn apply(&self, sandbox: &Sandbox, options: &[&str]) -> Ran {
         in_shop(sandbox, &[&["apply", self.path()], options].concat())
     }
 }
 
-fn in_shop(sandbox: &Sandbox, arguments: &[&str]) -> Ran {
+pub fn in_shop(sandbox: &Sandbox, arguments: &[&str]) -> Ran {
     schema(sandbox, &[arguments, &["--database", "shop"]].concat())
 }
 
-async fn value(sandbox: &Sandbox, query: &str) -> Result<String, Error> {
+pub async fn value(sandbox: &Sandbox, query: &str) -> Result<String, Error> {
     let sql = format!("set statement wsrep_sync_wait = 1 for {query}");
     Ok(sandbox.nodes()[0].value(&sql).await?.unwrap_or_default())
 }
@@ -67,7 +67,7 @@ async fn credit(sandbox: &Sandbox) -> Result<String, Error> {
 }
 
 #[track_caller]
-fn assert_says(ran: &Ran, words: &[&str]) {
+pub fn assert_says(ran: &Ran, words: &[&str]) {
     let said = format!("{}{}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.iter().all(|word| said.contains(word)), "{words:?} in:\n{}{}", ran.stdout, ran.stderr);
 }
@@ -104,8 +104,8 @@ async fn each_file_runs_once() -> Result<(), Error> {
         "V1__coupons.sql,V2__bonus.sql,V10__double.sql,V11__again.sql,V12__nothing.sql"
     );
 
-    let down = folder.write(("U11__again.sql", "UPDATE coupon SET credit = 0"));
-    in_shop(&sandbox, &["apply", "--down", &down]).expect_code(0);
+    folder.write(("U11__again.sql", "UPDATE coupon SET credit = 0"));
+    in_shop(&sandbox, &["apply", "--down", &format!("{}/V11__again.sql", folder.path())]).expect_code(0);
     folder.apply(&sandbox, &["--accept", "out-of-order"]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "10");
     Ok(())
@@ -178,7 +178,7 @@ async fn an_aborted_run_records_what_stays() -> Result<(), Error> {
     let folder = Folder::of(&[COUPONS, BONUS, fails, DOUBLE]);
     folder.apply(&sandbox, &[]).expect_code(6);
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["only a part", "V3__fails.sql"]);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(5), &["goes on at statement 2", "V3__fails.sql"]);
     folder.apply(&sandbox, &["--baseline", fails.0]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "222");
     Ok(())

@@ -50,6 +50,7 @@ mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
+mod recovery;
 mod referee;
 #[path = "../refusal_fixtures.rs"]
 mod refusal_fixtures;
@@ -122,6 +123,7 @@ fn areas() -> Vec<Trial> {
         migrate::tests(),
         new_column::tests(),
         plan::tests(),
+        recovery::tests(),
         rows::tests(),
         sandbox::tests(),
         triggers::tests(),

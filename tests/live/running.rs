@@ -88,6 +88,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         basis: None,
         sent: None,
         rolls_back: false,
+        reverts: None,
     }
 }
 

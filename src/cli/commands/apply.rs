@@ -125,6 +125,7 @@ async fn plan_and_run(
 ) -> Result<Outcome, Failure> {
     let resumed = match engine::may_begin(connector, settings).await {
         Ok(()) => None,
+        Err(_) if mends_open_run(&wanted, connector, settings).await => None,
         Err(open) => resume_earlier_attempt(&wanted, args, connector, settings, view).await?.ok_or(open).map(Some)?,
     };
     if let Some(ending) = resumed.as_ref().filter(|ending| ending.outcome.code() != ExitCode::Done) {
@@ -160,7 +161,11 @@ async fn plan_and_run(
     Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
 }
 
-const DRY_RUN: &str = "This was a dry run: nothing was changed.";
+pub(super) const DRY_RUN: &str = "This was a dry run: nothing was changed.";
+
+async fn mends_open_run(wanted: &PlanSource, connector: &Connector, settings: &Settings) -> bool {
+    matches!(wanted, PlanSource::Planned(request) if planner::mends_open_run(request, connector, settings).await)
+}
 
 /// Goes on with the open run, where the same command has begun it. A person at a terminal chooses between `resume` and `abort`.
 async fn resume_earlier_attempt(
@@ -197,6 +202,7 @@ async fn only_record(
             .map(|()| Outcome::Idle(DRY_RUN));
     }
     args.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
+    engine::close_mended(&plan.files, connector, settings).await?;
     engine::record_files(&plan.files, connector, settings).await?;
     Ok(Outcome::Idle("The files are recorded as applied. No statement was to be run."))
 }
@@ -223,7 +229,7 @@ pub(crate) async fn run_planned(
     run_paced((planned, settings.pacing.clone()), options, connector, settings, global, view).await
 }
 
-async fn run_paced(
+pub(super) async fn run_paced(
     (mut planned, pacing): (Planned, Pacing),
     options: &RunOptions,
     connector: &Connector,
@@ -301,6 +307,7 @@ async fn run_paced(
         // Whoever resumes the run does not have to agree again.
         plan.accepted.push(DATA_LOSS.to_owned());
     }
+    engine::close_mended(&plan.files, connector, settings).await?;
     let mut signals = Signals::listen()?;
     engine::apply_paced(plan, pacing, connector, settings, view, &mut signals).await.map(Some)
 }

@@ -1,5 +1,7 @@
 //! `schema history`.
 
+use std::collections::HashMap;
+
 use serde_json::{Value, json};
 
 use crate::cli::Global;
@@ -10,8 +12,10 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::ConnectionArgs;
 use crate::engine::open_run;
+use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::report;
+use crate::run::{RunState, StatementResult, StatementState};
 
 /// Past runs, from the cluster's own journal, newest first.
 #[derive(Debug, clap::Args)]
@@ -44,7 +48,6 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let limit = if args.run.is_some() { u32::MAX } else { args.limit };
     let mut runs = if journal.exists().await? { journal.history(limit).await? } else { Vec::new() };
-    journal.close().await;
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
         output::note_open(&open_run(&connector, &settings).await);
     }
@@ -53,29 +56,33 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let whole = crate::cli::run_id::whole(&ids, id)?.to_owned();
         runs.retain(|run| run.id == whole);
     }
+    let mut shown = Vec::new();
+    for run in &runs {
+        shown.push(as_json(run, &results(&mut journal, run).await?));
+    }
+    journal.close().await;
     match args.format {
-        Format::Json => {
-            output::print_json(&json!({ "v": 1, "runs": runs.iter().map(as_json).collect::<Vec<_>>() }))?;
-        }
+        Format::Json => output::print_json(&json!({ "v": 1, "runs": shown }))?,
         Format::Human if runs.is_empty() => output::print("No run yet.")?,
-        Format::Human => {
-            print_folded(&report::run::history(&runs.iter().map(as_json).collect::<Vec<_>>(), screen::of_stdout()))?
-        }
+        Format::Human => print_folded(&report::run::history(&shown, screen::of_stdout()))?,
     }
     Ok(ExitCode::Done)
 }
 
 /// A run with what was predicted beside what came of it.
-fn as_json(run: &RunRow) -> Value {
+fn as_json(run: &RunRow, results: &[StatementResult]) -> Value {
+    let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
     let statements: Vec<Value> = run
         .plan
         .get("statements")
         .and_then(Value::as_array)
         .into_iter()
         .flatten()
-        .map(|statement| {
+        .zip(1..)
+        .map(|(statement, index)| {
             json!({
                 "index": statement["index"],
+                "state": states.get(&index),
                 "sql": statement["sql"],
                 "method": statement["method"],
                 "algorithm": statement["algorithm"],
@@ -89,6 +96,8 @@ fn as_json(run: &RunRow) -> Value {
         "kind": run.kind,
         "state": run.state,
         "open": run.is_open(),
+        "partly_applied": run.state != RunState::Done && results.iter().any(|result| result.state.stays()),
+        "reverts": run.plan["reverts"],
         "title": crate::engine::title_of(run),
         "holder": run.holder,
         "started": run.started,

@@ -18,6 +18,7 @@ pub(crate) mod purge;
 pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod resume;
+pub(crate) mod revert;
 pub(crate) mod rules;
 pub(crate) mod sandbox;
 pub(crate) mod status;

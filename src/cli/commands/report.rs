@@ -83,6 +83,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
     } else {
         Vec::new()
     };
+    let results = engine::runtime::past_runs::results(&mut journal, &row).await?;
     journal.close().await;
     let RunRow { id, kind, mut state, title, plan, mut summary, holder, started, ended } = row;
     if state == RunState::Running
@@ -106,6 +107,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         ended,
         plan,
         summary,
+        results,
         chunks,
         notes,
         now: engine::now(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::status_follow::follow;
+use super::status_follow::{exit_code, follow};
 use crate::balancer::Fleet;
 use crate::cli::terminal::output::Format;
 use crate::cli::terminal::prose::print_folded;
@@ -42,6 +42,9 @@ pub(crate) struct Args {
     /// Show the run in progress live, as the terminal that started it does, until it ends.
     #[arg(long, conflicts_with_all = ["export_stats", "format"])]
     follow: bool,
+    /// With --follow: end with the run's exit code. If no run is open, with that of the last one.
+    #[arg(long, requires = "follow")]
+    exit_code: bool,
     /// How to print the answer.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -54,7 +57,8 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     block_on(async {
         let connector = Connector::open(&settings).await?;
         if args.follow {
-            return follow(&connector, &settings, global.quiet).await;
+            let run = follow(&connector, &settings, global.quiet).await?;
+            return if args.exit_code { exit_code(&connector, &settings, run).await } else { Ok(ExitCode::Done) };
         }
         let status = observed(&connector, &settings).await?;
         match args.format {

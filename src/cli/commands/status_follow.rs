@@ -17,7 +17,7 @@ use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::report::track::{Board, Chunk};
-use crate::run::{Life, RunState, Standing};
+use crate::run::{Life, RunKind, RunState, Standing};
 
 /// How often the journal is read.
 const EVERY: Duration = Duration::from_secs(1);
@@ -27,11 +27,11 @@ const PATIENCE: u32 = 60;
 /// at least.
 const SILENT: u32 = 15;
 
-/// Shows the open run until it ends.
-pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<ExitCode, Failure> {
+/// Shows the open run until it ends, and returns its id.
+pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<Option<String>, Failure> {
     let Some(open) = open_run(connector, settings).await? else {
         output::print("No run is open. There is nothing to follow.")?;
-        return Ok(ExitCode::Done);
+        return Ok(None);
     };
     let board = Board { doing: format!("waiting for the first event of run {}", open.run), ..Board::default() };
     // How far the clock here is ahead of the one there. The fastest update gives the best estimate.
@@ -73,7 +73,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                         drop(live);
                         journal.close().await;
                         output::print(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
-                        return Ok(ExitCode::Done);
+                        return Ok(Some(open.run));
                     }
                 }
             }
@@ -85,7 +85,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     let row = journal.run(&open.run).await?;
     journal.close().await;
     drop(live);
-    let Some(row) = row else { return Ok(ExitCode::Done) };
+    let Some(row) = row else { return Ok(Some(open.run)) };
     let text = row.summary["text"].as_str().or(row.summary["reason"].as_str()).unwrap_or_default();
     let text = if text.is_empty() { String::new() } else { format!("\n  {text}") };
     let standing = Standing::deserialize(&row.summary["standing"]).ok();
@@ -95,7 +95,39 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
         row.id,
         row.state.to_string().replace('_', " ")
     ))?;
-    Ok(ExitCode::Done)
+    Ok(Some(open.run))
+}
+
+/// The exit code of a run that is no longer at work. Without `run`, that of the last schema change or upgrade.
+pub(crate) async fn exit_code(
+    connector: &Connector,
+    settings: &Settings,
+    run: Option<String>,
+) -> Result<ExitCode, Failure> {
+    /// How many runs back the last change is looked for, among locks and records.
+    const RECENT: u32 = 100;
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let row = match &run {
+        Some(run) => journal.run(run).await?,
+        None if journal.exists().await? => {
+            journal.history(RECENT).await?.into_iter().find(|row| matches!(row.kind, RunKind::Apply | RunKind::Upgrade))
+        }
+        None => None,
+    };
+    journal.close().await;
+    let row = row.ok_or_else(|| Failure::usage("There is no run in the journal yet."))?;
+    if run.is_none() {
+        output::print(&format!("Run {} ended: {}.", row.id, row.state.to_string().replace('_', " ")))?;
+    }
+    Ok(match row.state {
+        RunState::Done => ExitCode::Done,
+        RunState::Refused => ExitCode::Refused,
+        RunState::Unobservable => ExitCode::Unobservable,
+        // An abort has succeeded for whoever typed it, but the change that the script waits for has not.
+        RunState::Undone | RunState::RolledBack | RunState::Failed => ExitCode::Undone,
+        RunState::Running | RunState::Stopped | RunState::CutOff => ExitCode::Resumable,
+        RunState::Unknown | RunState::Forgotten | RunState::Other => ExitCode::Unknown,
+    })
 }
 
 /// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.

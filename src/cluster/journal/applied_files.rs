@@ -32,7 +32,11 @@ impl Journal {
     /// When no node can be asked.
     pub(crate) async fn ledgers(&mut self, databases: &[String], checksums: &[&str]) -> Result<Ledgers, ClusterError> {
         let filter = match databases {
-            [] => format!("checksum IN ({}) OR state IN ('undone', 'partial')", list(checksums.iter().copied())),
+            [] => format!(
+                "checksum IN ({}) OR state = 'undone' OR name IN (SELECT name FROM {}.{TABLE} WHERE state = 'partial')",
+                list(checksums.iter().copied()),
+                self.database
+            ),
             _ => format!("db IN ({})", list(databases.iter().map(String::as_str))),
         };
         let sql = format!(
@@ -53,6 +57,7 @@ impl Journal {
                 in_folder: row.get(5)?,
                 run: row.get(6)?,
                 at: row.get(7)?,
+                applied: None,
             });
         }
         Ok(ledgers)

@@ -288,7 +288,8 @@ impl Journal {
         self.count(&sql).await
     }
 
-    async fn count(&mut self, sql: &str) -> Result<Option<u64>, ClusterError> {
+    /// The number that a query gives; `None` when its table is missing.
+    pub(crate) async fn count(&mut self, sql: &str) -> Result<Option<u64>, ClusterError> {
         match self.read(sql).await {
             Ok(rows) => Ok(Some(rows.scalar()?.unwrap_or_default())),
             Err(error) if error.is_missing_table() => Ok(None),

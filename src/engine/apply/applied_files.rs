@@ -8,9 +8,9 @@ use crate::config::Settings;
 use crate::engine::planner::Request;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::failure::{ExitCode, Failure};
+use crate::plan::Plan;
 use crate::plan::files::planned::{PlannedFile, PlannedFiles};
 use crate::plan::files::progress::{Reached, records};
-use crate::plan::{Method, Plan};
 use crate::run::{Outcome, RunKind, RunState, State};
 
 /// The rows of the lease, the run and its last step. They share a write set with the file records, so they count for its size.
@@ -38,14 +38,10 @@ pub(super) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Re
 
 /// The file records to write for a run with this outcome. A run that stays open records nothing yet.
 pub(super) fn at_the_end(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
-    // Committed chunks are never rolled back, so a started backfill leaves its file partly applied.
-    let has_changed_rows =
-        plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rows) && state.method.sent();
     match outcome {
         Outcome::Resumable | Outcome::Unknown => Vec::new(),
         Outcome::Done => records(plan, Reached::End),
-        _ if has_changed_rows => records(plan, Reached::Within(state.pass)),
-        _ => records(plan, Reached::Before(state.pass)),
+        _ => records(plan, state.reached()),
     }
 }
 

@@ -32,7 +32,14 @@ pub(crate) async fn drive(
             Some(Effect::Cancel(_)) | None => {
                 let text = "The run stopped without saying why.".to_owned();
                 return (
-                    Ending { outcome: Outcome::Unknown, text, error: None, left: Vec::new(), outgrown: false },
+                    Ending {
+                        outcome: Outcome::Unknown,
+                        text,
+                        error: None,
+                        left: Vec::new(),
+                        outgrown: false,
+                        statements: Vec::new(),
+                    },
                     stopped_at,
                 );
             }

@@ -219,6 +219,7 @@ pub(super) fn go<'a>(
             left: ending.left.clone(),
             seconds: cx.seconds.clone(),
             rows_compared,
+            statements: if ending.outcome == Outcome::Done { Vec::new() } else { ending.statements.clone() },
         };
         cx.report(finished);
         cx.close_sessions().await;

@@ -137,6 +137,7 @@ pub(crate) async fn test_drain(
         left: Vec::new(),
         seconds: Seconds::default(),
         rows_compared: Vec::new(),
+        statements: Vec::new(),
     });
     run.stop_sampling().await;
     if let Err(error) = run.writer.finish(state, &summary).await {

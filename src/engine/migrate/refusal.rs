@@ -200,6 +200,7 @@ mod tests {
             error,
             left: Vec::new(),
             outgrown: false,
+            statements: Vec::new(),
         };
         let error = of_run(ending, true).reply().error.unwrap();
         assert_eq!((error.code, error.state.as_str()), (1062, "23000"));

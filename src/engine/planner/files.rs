@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster_state::unseen;
-use super::{Once, Request};
+use super::{Once, Request, mended};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::config::Settings;
@@ -11,7 +11,7 @@ use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::files::ledger::Ledger;
+use crate::plan::files::ledger::{Ledger, Record};
 use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::in_turns;
@@ -51,38 +51,41 @@ impl Selector<'_> {
         let Request { texts, way, once, tenants, .. } = self.request;
         let databases = self.databases().await?;
         let candidates: Vec<Candidate<'_>> = texts.iter().filter_map(candidate).collect();
-        let ledgers = self.ledgers(&databases, &candidates).await?;
-        let (all, findings) = match once {
+        let (ledgers, mends) = self.ledgers(&databases, &candidates).await?;
+        let (mut all, mut findings) = match once {
             Once::Folder { baseline } => {
                 (self.of_folder(&databases, &candidates, *baseline, &ledgers).await?, Vec::new())
             }
-            Once::Named | Once::No => self.of_named(&databases, &candidates, &ledgers)?,
+            Once::Named | Once::No => self.of_named(&databases, &candidates, &ledgers, mends.as_deref())?,
         };
-        let mut runs: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for (path, file) in all.iter().filter_map(|file| Some((file.file.as_deref()?, file))) {
-            runs.entry(path).or_default().push(file.database.clone());
+        let homes: Vec<String> = all.iter().map(|file| file.database.clone()).collect();
+        let (passed, continued) = mended::go_on(&mut all, self.request, &ledgers, self.dialect)?;
+        findings.extend(continued);
+        // Tenants in which a file has failed at different statements get a text each.
+        let mut runs: BTreeMap<&str, BTreeMap<BTreeSet<usize>, Vec<String>>> = BTreeMap::new();
+        for (path, home) in all.iter().zip(homes).filter_map(|(file, home)| Some((file.file.as_deref()?, home))) {
+            let passed = passed.get(&(path.to_owned(), home.clone())).cloned().unwrap_or_default();
+            runs.entry(path).or_default().entry(passed).or_default().push(home);
         }
         let has_own_sessions = !tenants.is_empty() || matches!(once, Once::Folder { .. });
-        let to_run = |text: &Text| {
-            let mut databases =
-                if text.id.is_some() { runs.get(text.name.as_str())?.clone() } else { databases.clone() };
-            // A file that is named twice would list its databases twice.
-            databases.dedup();
-            Some(Text { databases: if has_own_sessions { databases } else { Vec::new() }, ..text.clone() })
-        };
-        let mut texts: Vec<Text> = texts.iter().filter_map(to_run).collect();
-        if *once != Once::No {
+        let mut to_run: Vec<Text> = Vec::new();
+        for text in texts {
+            let everywhere = BTreeMap::from([(BTreeSet::new(), databases.clone())]);
+            let groups = if text.id.is_some() { runs.get(text.name.as_str()).cloned() } else { Some(everywhere) };
+            for (passed, mut databases) in groups.into_iter().flatten() {
+                // A file that is named twice would list its databases twice.
+                databases.dedup();
+                databases.retain(|_| has_own_sessions);
+                to_run.push(Text { databases, passed, ..text.clone() });
+            }
+        }
+        let runs_once = *once != Once::No || mends.is_some() || !passed.is_empty();
+        if runs_once {
             // A file with only comments is recorded as applied, but not planned.
-            texts.retain(|text| self.has(text, |_| true));
+            to_run.retain(|text| self.has(text, |_| true));
         }
-        if has_own_sessions {
-            texts = in_turns(texts, *way, self.dialect);
-        }
-        Ok(Selected {
-            texts,
-            files: PlannedFiles { all, once: (*once != Once::No).then_some(ledgers.as_of) },
-            findings,
-        })
+        let texts = if has_own_sessions { in_turns(to_run, *way, self.dialect) } else { to_run };
+        Ok(Selected { texts, files: PlannedFiles { all, once: runs_once.then_some(ledgers.as_of), mends }, findings })
     }
 
     /// The databases that the request names; none where the statements name their own.
@@ -103,22 +106,30 @@ impl Selector<'_> {
         }
     }
 
-    async fn ledgers(&self, databases: &[String], files: &[Candidate<'_>]) -> Result<Ledgers, Failure> {
+    /// What has run in the databases, and the id of the open run if the request mends its file.
+    async fn ledgers(
+        &self,
+        databases: &[String],
+        files: &[Candidate<'_>],
+    ) -> Result<(Ledgers, Option<String>), Failure> {
         if files.is_empty() {
-            return Ok(Ledgers::default());
+            return Ok(Default::default());
         }
         let checksums: Vec<&str> = files.iter().map(|file| file.id.checksum.as_str()).collect();
         let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
-        let read = journal.ledgers(databases, &checksums).await;
-        journal.close().await;
-        match read {
-            // Without `--once`, the records serve only for a warning, so go on without them.
+        let read = match journal.ledgers(databases, &checksums).await {
+            Ok(mut ledgers) => {
+                mended::add_progress(&mut journal, self.request, &mut ledgers).await.map(|mends| (ledgers, mends))
+            }
+            // An account that only plans may not be allowed to read the journal, and without `--once` it need not.
             Err(error) if self.request.once == Once::No => {
                 tracing::info!("It is unknown whether the files have run before. {error}");
-                Ok(Ledgers::default())
+                Ok(Default::default())
             }
-            read => read.map_err(unseen),
-        }
+            Err(error) => Err(unseen(error)),
+        };
+        journal.close().await;
+        read
     }
 
     async fn of_folder(
@@ -178,6 +189,7 @@ impl Selector<'_> {
         databases: &[String],
         files: &[Candidate<'_>],
         ledgers: &Ledgers,
+        mends: Option<&str>,
     ) -> Result<(Vec<PlannedFile>, Vec<Finding>), Failure> {
         let Request { way, once, accepted, .. } = self.request;
         let state = if *way == Direction::Up { FileState::Applied } else { FileState::Undone };
@@ -189,7 +201,12 @@ impl Selector<'_> {
                 let known = ledgers.by_database.iter().filter(|(name, _)| home.is_empty() || *name == home);
                 let mut runs = true;
                 for (database, ledger) in known.filter(|_| *way == Direction::Up) {
+                    // The command that has failed in a later file does not repeat the files before it.
+                    let failed = files.iter().filter_map(|file| Some(ledger.goes_on(&file.id.name)?.0)).chain(mends);
+                    let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
                     match once {
+                        Once::No if ledger.goes_on(&file.id.name).is_some() => {}
+                        Once::No if ledger.of_text(file.id).is_some_and(is_of_it) => runs = false,
                         Once::No => before.extend(ledger.of_text(file.id).map(|record| (database, record))),
                         _ => runs &= Target { database, ledger, accepted }.runs_once(file)?,
                     }

@@ -9,6 +9,7 @@ mod dependents;
 mod files;
 mod guards;
 mod keep_dropped;
+mod mended;
 mod platform;
 mod preflight;
 mod programs;
@@ -24,6 +25,7 @@ mod unreplicated;
 mod writer;
 
 pub(super) use cluster_state::observe;
+pub(crate) use mended::mends_open_run;
 pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;

@@ -2,8 +2,8 @@
 
 use crate::cluster::{ClusterError, Connector, Programs, programs};
 use crate::ddl::ServerProfile;
-use crate::plan::Named;
 use crate::plan::facts::Unseen;
+use crate::plan::{GUARD_PREFIX, Named};
 
 /// Reads all stored programs from the first node that answers. `None` if the migration runs none, and removes nothing that they use.
 pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerProfile) -> Option<Programs> {
@@ -14,7 +14,11 @@ pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerP
     for node in connector.nodes() {
         let dialect = profile.settings.dialect;
         match connector.observe(node, async |session| programs(session, dialect).await).await {
-            Ok(seen) => return Some(seen),
+            Ok(mut seen) => {
+                // The triggers of a stopped run are gone before another run begins.
+                seen.all.retain(|program| !program.object.name.starts_with(GUARD_PREFIX));
+                return Some(seen);
+            }
             Err(error) => why = why.or(Some(error)),
         }
     }

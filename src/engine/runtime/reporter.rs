@@ -106,6 +106,7 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
             left: Vec::new(),
             seconds,
             rows_compared: Vec::new(),
+            statements: Vec::new(),
         },
         sink,
     );

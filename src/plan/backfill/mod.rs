@@ -19,4 +19,4 @@ pub(crate) use locks::locked_tables;
 pub(super) use transactions::{READS_ITSELF, Transactions, divided, needs, tables, units};
 pub use wanted_watches::WantedWatch;
 pub(super) use write_watch::watches;
-pub(crate) use write_watch::{LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS};
+pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS};

@@ -17,7 +17,7 @@ use crate::reason_code::IN_CHUNKS;
 use crate::sql::quote_name;
 
 /// The `--accept` code for losing what clients write to the source of a long backfill, when that source is removed.
-const COPIED_MEANWHILE: &str = "copied-meanwhile";
+pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
 /// The code of the reason that says which client writes fail, and for how long.

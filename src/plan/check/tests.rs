@@ -36,6 +36,7 @@ fn rolling_plan() -> Plan {
         basis: None,
         sent: None,
         rolls_back: false,
+        reverts: None,
     }
 }
 

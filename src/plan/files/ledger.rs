@@ -15,6 +15,8 @@ pub(crate) struct Record {
     pub(crate) run: String,
     /// When the record was written, in UTC.
     pub(crate) at: String,
+    /// For a partly applied file that can go on: the digests of the statements that have run.
+    pub(crate) applied: Option<Vec<String>>,
 }
 
 /// The records of one database that still hold, by name, oldest first.
@@ -46,6 +48,17 @@ impl Ledger {
     /// The newest record of that name.
     pub(crate) fn named(&self, name: &str) -> Option<&Record> {
         self.0.get(name)?.last()
+    }
+
+    /// If the file of that name is partly applied and can go on: the run, and the digests of the statements that have run.
+    pub(crate) fn goes_on(&self, name: &str) -> Option<(&str, &[String])> {
+        let record = self.named(name).filter(|record| record.state == FileState::Partial)?;
+        Some((&record.run, record.applied.as_ref()?))
+    }
+
+    /// The records of the files that are partly applied now.
+    pub(crate) fn partial_mut(&mut self) -> impl Iterator<Item = &mut Record> {
+        self.0.values_mut().filter_map(|records| records.last_mut()).filter(|record| record.state == FileState::Partial)
     }
 
     /// The newest record of each name.

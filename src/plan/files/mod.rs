@@ -1,6 +1,7 @@
 //! Files that run once: which are pending in which database, how tenants share a run, and what a run has applied.
 
 pub(crate) mod ledger;
+pub(crate) mod mended;
 pub(crate) mod pending;
 pub mod planned;
 pub(crate) mod progress;

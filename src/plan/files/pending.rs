@@ -103,6 +103,9 @@ impl Target<'_> {
     }
 
     fn partial(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
+        if record.applied.is_some() {
+            return Ok(());
+        }
         let text = format!(
             "Run {} has applied only a part of `{}` to `{}`. `schema history {}` shows which.",
             record.run, file.path, self.database, record.run
@@ -173,6 +176,7 @@ mod tests {
                 in_folder: true,
                 run: "7".into(),
                 at: "noon".into(),
+                applied: None,
             });
         }
         let ids: Vec<FileId> = folder.split_whitespace().map(id).collect();

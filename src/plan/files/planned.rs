@@ -13,6 +13,9 @@ pub struct PlannedFiles {
     /// stale.
     #[serde(rename = "once_as_of", default, skip_serializing_if = "Option::is_none")]
     pub once: Option<u64>,
+    /// The open run that has failed in one of these files. It is closed before the mended file goes on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mends: Option<String>,
 }
 
 /// A file in one database.
@@ -31,12 +34,15 @@ pub struct PlannedFile {
     pub in_folder: bool,
     /// The state that the journal records once the run has finished the file.
     pub state: FileState,
+    /// The digests of the file's first statements, where earlier runs have applied these. `None` if that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied: Option<Vec<String>>,
 }
 
 impl PlannedFile {
     pub(crate) fn new(database: &str, id: &FileId, in_folder: bool, state: FileState) -> Self {
         let FileId { name, checksum } = id.clone();
-        Self { file: None, database: database.to_owned(), name, checksum, in_folder, state }
+        Self { file: None, database: database.to_owned(), name, checksum, in_folder, state, applied: None }
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::mended::digests;
 use super::planned::{FileState, PlannedFile};
 use crate::plan::{Plan, PlannedStatement};
 
-/// How far a run has come, in passes.
+/// How far a run has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reached {
     /// All passes are complete.
@@ -14,6 +15,8 @@ pub(crate) enum Reached {
     Before(usize),
     /// The passes before this one are complete, and this one may be partly applied.
     Within(usize),
+    /// The statements before the one with this number are complete, and no other has left a change.
+    Statement(usize),
 }
 
 /// The file records that a run writes to the journal. A file that has left no change gets none.
@@ -25,6 +28,7 @@ pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
         Reached::End => return plan.files.all.clone(),
         Reached::Before(pass) => (last_before(pass), last_before(pass)),
         Reached::Within(pass) => (last_before(pass), last_before(pass + 1)),
+        Reached::Statement(next) => (next - 1, next - 1),
     };
     let mut statements: HashMap<(&str, Option<&str>), Vec<&PlannedStatement>> = HashMap::new();
     for statement in &plan.statements {
@@ -43,7 +47,9 @@ pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
         }
         stopped.insert(&file.database);
         if own.iter().any(|one| one.touches_cluster() && one.index <= begun) {
-            records.push(PlannedFile { state: FileState::Partial, ..file.clone() });
+            let earlier = file.applied.clone().filter(|_| begun == done);
+            let applied = earlier.zip(digests(own, done)).map(|(earlier, now)| [earlier, now].concat());
+            records.push(PlannedFile { state: FileState::Partial, applied, ..file.clone() });
         }
     }
     records

@@ -26,7 +26,9 @@ pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String
                 let is_in_the_way = |other: usize| other == at || !before[other];
                 let mut refusals = then.statements.iter().enumerate().filter(|(_, it)| it.method() == Method::Refuse);
                 let Some((_, refusal)) = refusals.find(|(other, _)| is_in_the_way(*other)) else { return true };
-                let Some(code) = refusal.open.iter().find(|code| !options.1.contains(code)) else { return false };
+                // Without `--method` the statement may be split, and then need less consent than it does here.
+                let mut open = refusal.open.iter().filter(|_| advice.code != METHOD_AUTO);
+                let Some(code) = open.find(|code| !options.1.contains(code)) else { return false };
                 advice.text = format!("{} It also needs --accept {code}.", advice.text);
                 options.1.push(code.clone());
             }

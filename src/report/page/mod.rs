@@ -14,7 +14,7 @@ use super::style::count;
 use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
-use crate::run::{RunKind, RunState};
+use crate::run::{RunKind, RunState, StatementResult};
 use crate::sql::without_secrets;
 use crate::upgrade::{Step, UpgradePlan};
 
@@ -46,6 +46,8 @@ pub struct Story {
     pub plan: Value,
     /// How the run ended, as the journal has it.
     pub summary: Value,
+    /// What has become of each statement.
+    pub results: Vec<StatementResult>,
     /// The run's record. A run of an older version has none.
     pub chunks: Vec<Chunk>,
     /// What its steps show, where there is no record.
@@ -283,9 +285,11 @@ impl<'a> Facts<'a> {
 
     fn statement(&self, statement: &PlannedStatement, html: &mut String) {
         let algorithm = statement.algorithm.map_or(String::new(), |algorithm| format!("{} · ", algorithm.keyword()));
+        let result = self.story.results.iter().find(|result| result.index == statement.index);
+        let state = result.map_or(String::new(), |result| format!("{} · ", result.state.words()));
         let _ = write!(
             html,
-            "<div class=\"statement\">\n<header><span class=\"pill\">{}</span><b>{}</b><span>{}{}:{}</span></header>\n",
+            "<div class=\"statement\">\n<header><span class=\"pill\">{}</span><b>{}</b><span>{state}{}{}:{}</span></header>\n",
             words::method(statement.method()),
             escaped(statement.effect.object.as_deref().unwrap_or(statement.effect.kind.name())),
             escaped(&algorithm),

@@ -29,8 +29,10 @@ pub(super) fn verdict(story: &Story) -> Headline {
     let going_on =
         if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
     let again = (story.kind == RunKind::Migrate).then_some(("schema migrate -- COMMAND", "go on where it was cut off"));
+    let stays = story.results.iter().any(|result| result.state.stays());
     let (class, pill, next) = match story.state {
         RunState::Done => ("good", "Done", None),
+        RunState::RolledBack if stays => ("warn", "Partly applied", None),
         RunState::RolledBack => ("good", "Rolled back", None),
         RunState::Running => ("", "In progress", Some(("schema status --follow", "see it live"))),
         RunState::Stopped => ("warn", "Stopped half-way", Some((story.kind.resume_command(), going_on))),
@@ -48,7 +50,7 @@ pub(super) fn verdict(story: &Story) -> Headline {
         (RunKind::BalancerCheck, RunState::Done, _) => {
             "A node was drained and is back in rotation. No schema was changed."
         }
-        (RunKind::Apply, _, Some(outcome)) => headline(outcome, false),
+        (RunKind::Apply, _, Some(outcome)) => headline(outcome, stays),
         _ => "",
     };
     // Earlier versions did not record it.

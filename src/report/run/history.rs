@@ -16,8 +16,12 @@ pub fn history(runs: &[Value], style: Style) -> String {
         overview.add_row([
             word(&run["run"]),
             word(&run["started"]).chars().take(19).collect(),
-            format!("{}: {}", word(&run["kind"]), word(&run["title"])),
-            word(&run["state"]),
+            format!(
+                "{}: {}",
+                if run["reverts"].is_string() { "revert".to_owned() } else { word(&run["kind"]) },
+                word(&run["title"])
+            ),
+            outcome(run),
             seconds(&run["predicted_seconds"]),
             seconds(&took(run)),
         ]);
@@ -27,14 +31,16 @@ pub fn history(runs: &[Value], style: Style) -> String {
         for statement in run["statements"].as_array().into_iter().flatten() {
             let took: Vec<String> = statement["measured"].as_array().into_iter().flatten().map(on_node).collect();
             let each = if word(&statement["method"]) == "RSU" { " on a node" } else { "" };
+            let took = if took.is_empty() { String::new() } else { format!(", took {}", took.join(", ")) };
+            let state = statement["state"].as_str().map(|state| format!("{}: ", state.replace('_', " ")));
             let _ = writeln!(
                 page,
-                "  {}. {} ({}, predicted {}{each}, took {})",
+                "  {}. {}{} ({}, predicted {}{each}{took})",
                 statement["index"],
+                state.unwrap_or_default(),
                 word(&statement["sql"]),
                 word(&statement["method"]),
                 seconds(predicted(&statement["estimate"])),
-                if took.is_empty() { "?".to_owned() } else { took.join(", ") }
             );
         }
         for (node, time) in run["outcome"]["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
@@ -46,6 +52,11 @@ pub fn history(runs: &[Value], style: Style) -> String {
         }
     }
     page
+}
+
+/// The run's state. `rolled_back` would hide that earlier statements stay.
+fn outcome(run: &Value) -> String {
+    if run["partly_applied"] == true && run["open"] != true { "partly applied".to_owned() } else { word(&run["state"]) }
 }
 
 /// From the beginning to the end: a run that was resumed has only its last part in the outcome.

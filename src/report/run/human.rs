@@ -206,6 +206,9 @@ pub fn answer(
     for left in ending.left.iter().filter(|left| Some(*left) != in_words.as_ref()) {
         let _ = writeln!(page, "  Left: {left}");
     }
+    if standing.is_none() && ending.outcome != Outcome::Done && ending.statements.len() > 1 {
+        let _ = writeln!(page, "  Statements: {}.", crate::run::in_words(&ending.statements));
+    }
     page.extend(standing.map(|standing| super::standing::standing(standing, style)));
     if let Some(seconds) = seconds
         && ending.outcome == Outcome::Done

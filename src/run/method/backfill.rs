@@ -17,7 +17,8 @@ impl Steps for Rows {
     fn failed(&mut self, action: &Action, fault: &Fault, pass: &RunPass) {
         if *action == Action::ChangeRows {
             // The failed transaction was rolled back, but the earlier chunks of a chunked statement stay.
-            self.begun = !fault.left_nothing && pass.statements.iter().any(|statement| statement.divided);
+            let may_be_divided = fault.next_statement.is_none() && pass.statements.iter().any(|it| it.divided);
+            (self.begun, self.next) = (!fault.left_nothing && may_be_divided, fault.next_statement.or(self.next));
         }
     }
 }

@@ -59,8 +59,9 @@ pub async fn false_advice(cluster: &Sandbox, case: &Case, refused: &Plan) -> Res
     let mut found = Vec::new();
     for (at, statement) in refused.statements().enumerate().filter(|(_, statement)| statement["method"] == "REFUSE") {
         for text in list(&statement["alternatives"]).filter_map(|advice| advice["text"].as_str()) {
-            let words: Vec<&str> = text.split_whitespace().map(|word| word.trim_end_matches('.')).collect();
-            let advised = words.windows(2).filter(|two| ["--method", "--accept"].contains(&two[0])).flatten().copied();
+            let words: Vec<&str> = text.split_whitespace().collect();
+            let advised = words.windows(2).filter(|two| ["--method", "--accept"].contains(&two[0]));
+            let advised = advised.flatten().map(|word| word.trim_end_matches('.'));
             let mut options = case.words("args");
             if let Some(method) =
                 options.iter().position(|word| *word == "--method").filter(|_| text.contains("--method"))

@@ -16,6 +16,7 @@ use crate::support::{caught_up, database, schema, shared, trial};
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("shadow_table::a_family_is_swapped_under_writes", a_family_is_swapped_under_writes),
+        trial("shadow_table::a_killed_revert_brings_a_family_back", a_killed_revert_brings_a_family_back),
         trial("shadow_table::resumed_after_a_kill_at_every_step", resumed_after_a_kill_at_every_step),
         trial("shadow_table::aborted_after_a_kill_at_every_step", aborted_after_a_kill_at_every_step),
         trial("shadow_table::updates_of_a_child_do_not_hang_the_cluster", updates_of_a_child_do_not_hang_the_cluster),
@@ -48,6 +49,18 @@ async fn a_family_is_swapped_under_writes() -> Result<(), String> {
     shop.serve_a_round().await;
     wire.finish(&["resume"]).await;
     shop.close(WIDEN).await;
+    Ok(())
+}
+
+async fn a_killed_revert_brings_a_family_back() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_revert").await);
+    wire.finish(&apply("st_revert", WIDEN)).await;
+    shop.serve_a_round().await;
+    let end = wire.run(&["revert", "--method", "shadow-table"], |step| is_swap(&step.sql)).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    wire.finish(&["resume"]).await;
+    shop.close("").await;
     Ok(())
 }
 

@@ -143,7 +143,9 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
         // The plan tries its statements in scratch databases, before there is a run.
         let is_of_run =
             !text.contains("galera_schema_twin_") && ["`st_", "TRIGGER", "handover"].iter().any(|it| text.contains(it));
-        let step = start.filter(|_| is_of_run).map(|at| Step { node, sql: text[at..].to_owned() });
+        // The journal gets the plan as JSON, with the same statements in it.
+        let step =
+            start.filter(|_| is_of_run && !text.contains("\":")).map(|at| Step { node, sql: text[at..].to_owned() });
         let step = step.filter(|step| lock(&wire.choice).take_if(|choice| choice(step)).is_some());
         if step.is_some() {
             *lock(&wire.tripped_by) = step;

@@ -43,6 +43,8 @@ const QUICK: &[&str] = &[
     "migrate::restart::after_row_changes_and_an_implicit_index",
     "new_column::no_write_is_lost_*",
     "oracle::recorded::*",
+    "recovery::a_revert_keeps_*",
+    "recovery::the_record_*",
     "referee::case::auto_increment_on_zero",
     "referee::case::backfill_before_not_null",
     "referee::case::backfill_into_a_copy_that_takes_over",

@@ -25,7 +25,14 @@ pub struct Rollback {
     pub copies: bool,
 }
 
+const NEEDLESS: &str = "It leaves nothing to undo in the definition.";
+
 impl Rollback {
+    /// Whether the statement has left the definition as it was, as a rebuild does.
+    pub(crate) fn is_needless(&self) -> bool {
+        self.text == NEEDLESS
+    }
+
     /// The DDL as it may be sent to all nodes at once. No policy has weighed what it costs, so the server is to refuse it where it
     /// would copy or rebuild the table, or build an index. `None` where it writes rows anew.
     pub fn cheap(&self, dialect: Dialect) -> Option<String> {
@@ -151,7 +158,7 @@ fn altered(applied: &Applied, operations: &[&Operation]) -> Rollback {
     let inverse = Inverse::of(before, after, &[]);
     let partitions = partitions::clause(before, after);
     if inverse.clauses.is_empty() && partitions.is_none() {
-        return none("It leaves nothing to undo in the definition.");
+        return none(NEEDLESS);
     }
     let Inverse { mut clauses, mut lost, mut destroys, .. } = inverse;
     let mut trailing = String::new();

@@ -24,9 +24,10 @@ use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
+use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
 use crate::report::track::{Board, Leg, legs};
-use crate::run::{Answer, Ending, Goal, Machine, RunKind, RunPlan, Seen, State};
+use crate::run::{Answer, Ending, Goal, Machine, Outcome, RunKind, RunPlan, Seen, State};
 
 /// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
 /// confirmed, if asked. `Err` means that nothing was changed.
@@ -128,6 +129,25 @@ pub async fn take_over_as(
     let state = state.taken_over(goal);
     let command = if way == Way::Forward { "resume" } else { "abort" };
     Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
+}
+
+/// Closes the open run whose mended file a plan goes on with, if there is one. That run has nothing left to undo.
+pub(crate) async fn close_mended(
+    files: &PlannedFiles,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let Some(run) = files.mends.as_deref() else { return Ok(()) };
+    connector.close_kept_sessions().await;
+    let (gone, mut signals) = (LostMembers::default(), Signals::listen()?);
+    match take_over(Way::Back, &gone, Some(run), connector, settings, &mut NoSink, &mut signals).await? {
+        Some(Ending { outcome: Outcome::RolledBack, .. }) => Ok(()),
+        ending => {
+            let why = ending.map_or_else(|| "Somebody else has ended it.".to_owned(), |ending| ending.text);
+            let text = format!("Run {run} could not be closed, so the mended file was not begun. {why}");
+            Err(Failure::refused(text).next("schema status"))
+        }
+    }
 }
 
 /// The progress that the run last saved in the journal.

@@ -157,6 +157,7 @@ mod tests {
                 "leaves": [{ "table": table, "definition": format!("after {index}") }],
                 "operations": [], "algorithm": null, "lock": null,
                 "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] },
+                "copy": { "database": "a", "table": "t", "alter": "", "adds_unique": false, "renames_constraints": false },
                 "method": method, "reasons": [], "execute": "", "estimate": {},
             })
         };
@@ -177,8 +178,8 @@ mod tests {
             (["TOI", "TOI"], 1, Some(1)),
             (["TOI", "TOI"], 2, None),
             (["TOI", "TOI"], 3, Some(2)),
-            (["SHADOW-TABLE", "TOI"], 3, None),
-            (["TOI", "SHADOW-TABLE"], 3, None),
+            (["PT-OSC", "TOI"], 3, None),
+            (["TOI", "PT-OSC"], 3, None),
         ] {
             let known = foreseen(&plan(methods), pass);
             let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));

@@ -83,19 +83,24 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             Answer::Done
         }
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
-            Answer::Failed(Fault { left_nothing: !has_begun(cx, &statements).await, ..error.into() })
+            Answer::Failed(with_progress(cx, &statements, error.into()).await)
         }
         // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
     }
 }
 
-/// Whether the pass may have committed row changes. True also if the progress mark cannot be read.
-async fn has_begun(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> bool {
-    let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return true };
-    let Ok(observer) = cx.nodes.writer_observer().await else { return true };
-    let is_divided = |mark: &Mark| !mark.last.is_empty();
-    marks.read(observer).await.map_or(true, |mark| mark.is_some_and(|mark| !is_divided(&mark) || mark.upto.is_some()))
+/// Adds to a fault what the pass has committed, as its progress mark shows it. If that cannot be read, anything may be committed.
+async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedStatement], fault: Fault) -> Fault {
+    let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return fault };
+    let Ok(observer) = cx.nodes.writer_observer().await else { return fault };
+    match marks.read(observer).await {
+        Ok(None) => Fault { left_nothing: true, ..fault },
+        // The mark of a chunked statement has its last key.
+        Ok(Some(mark)) if !mark.last.is_empty() => Fault { left_nothing: mark.upto.is_none(), ..fault },
+        Ok(Some(mark)) => Fault { next_statement: mark.next_statement(), ..fault },
+        Err(_) => fault,
+    }
 }
 
 /// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.

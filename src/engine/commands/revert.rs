@@ -1,0 +1,116 @@
+//! Finds out whether a finished run may be taken back, and by which statements.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::journal::{Journal, RunRow, WITHIN};
+use crate::engine::runtime::past_runs::{plan_of, results};
+use crate::failure::Failure;
+use crate::plan::facts::TableName;
+use crate::plan::files::planned::PlannedFile;
+use crate::plan::{Plan, PlannedStatement, Revert};
+use crate::run::{RunState, StatementState};
+
+/// A run that can be reverted.
+pub(crate) struct Reverting {
+    pub(crate) run: String,
+    pub(crate) revert: Revert,
+    /// The file records that the revert writes.
+    pub(crate) records: Vec<PlannedFile>,
+}
+
+/// A schema change that has left something applied.
+struct Past<'r> {
+    row: &'r RunRow,
+    plan: Plan,
+    /// The numbers of its statements that stay, each with whether it is complete.
+    stays: Vec<(usize, bool)>,
+}
+
+impl<'r> Past<'r> {
+    async fn of(journal: &mut Journal, row: &'r RunRow) -> Result<Option<Self>, Failure> {
+        let results = results(journal, row).await?.into_iter().filter(|result| result.state.stays());
+        let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
+        Ok(plan_of(row).filter(|_| !stays.is_empty()).map(|plan| Self { row, plan, stays }))
+    }
+
+    fn statements(&self) -> Vec<&PlannedStatement> {
+        self.stays.iter().filter_map(|(index, _)| self.plan.statement(*index)).collect()
+    }
+
+    fn objects(&self) -> BTreeSet<&TableName> {
+        self.statements().into_iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables)).collect()
+    }
+}
+
+/// The way back of the run `wanted`, or else of the last one that has changed something. `runs` are all runs, newest first.
+///
+/// # Errors
+/// There is no such run (exit 2), or it must not be reverted (exit 3).
+pub(crate) async fn reverting(
+    journal: &mut Journal,
+    runs: &[RunRow],
+    wanted: Option<&str>,
+) -> Result<Reverting, Failure> {
+    let mut later: Vec<Past<'_>> = Vec::new();
+    for row in runs {
+        match Past::of(journal, row).await? {
+            Some(past) if wanted.is_none_or(|id| id == row.id) => {
+                refuse(&past, &later, wanted.is_some())?;
+                let revert = Revert::of(&past.plan, &past.statements());
+                return Ok(Reverting { run: row.id.clone(), records: past.records(&revert), revert });
+            }
+            None if wanted == Some(&row.id) => break,
+            past => later.extend(past),
+        }
+    }
+    let which = wanted.map_or_else(|| "No run has".to_owned(), |id| format!("Run {id} has not"));
+    Err(Failure::usage(format!("{which} applied a statement. Nothing was changed.")).next("schema history"))
+}
+
+impl Past<'_> {
+    /// The records for the files of which a statement stays. Files that the run has not reached are pending already.
+    fn records(&self, revert: &Revert) -> Vec<PlannedFile> {
+        let begun: BTreeSet<&String> = self.statements().into_iter().map(|statement| &statement.source.file).collect();
+        let has_run = |path: &String| self.row.state == RunState::Done || begun.contains(path);
+        revert.records(self.plan.files.all.iter().filter(|file| file.file.as_ref().is_some_and(has_run)))
+    }
+}
+
+/// Refuses a run whose inverses would not lead back. `later` are the runs since, newest first.
+fn refuse(past: &Past<'_>, later: &[Past<'_>], is_named: bool) -> Result<(), Failure> {
+    let id = &past.row.id;
+    let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
+    if let Some(first) = past.plan.reverts.as_ref().filter(|_| !is_named) {
+        let hint = format!("To revert the revert, name it: `schema revert {id}`.");
+        return Err(refused(format!("The last run is the revert of run {first}.")).hint(hint).next("schema history"));
+    }
+    if past.row.plan.get(WITHIN).is_some() {
+        let text = format!("Run {id} is a step of a migration tool, whose version table would still list it.");
+        return Err(refused(text).hint("Run the tool's own down migration through `schema migrate`."));
+    }
+    if let Some((index, _)) = past.stays.iter().find(|(_, is_complete)| !is_complete) {
+        return Err(refused(format!("Statement {index} of run {id} is only partly applied."))
+            .next(format!("schema history {id}")));
+    }
+    // A run and its complete revert cancel out.
+    let (mut cancelled, objects) = (BTreeSet::new(), past.objects());
+    for other in later {
+        if cancelled.contains(&other.row.id) {
+            continue;
+        }
+        match other.plan.reverts.as_ref().filter(|_| other.row.state == RunState::Done) {
+            Some(reverted) if reverted == id => {
+                return Err(refused(format!("Run {} has reverted run {id} already.", other.row.id)));
+            }
+            Some(reverted) if later.iter().any(|it| it.row.id == *reverted) => drop(cancelled.insert(reverted)),
+            _ => {
+                if let Some(shared) = other.objects().intersection(&objects).next() {
+                    let text =
+                        format!("Run {} has changed {shared} since run {id}. Revert that one first.", other.row.id);
+                    return Err(refused(text).next(format!("schema revert {}", other.row.id)));
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,57 @@
+//! Reads from the journal what a run has applied, also where an earlier version wrote it.
+
+use serde::Deserialize;
+
+use super::open_run::recorded;
+use crate::cluster::ClusterError;
+use crate::cluster::journal::{Journal, RunRow};
+use crate::plan::Plan;
+use crate::plan::files::planned::PlannedFile;
+use crate::plan::files::progress::records;
+use crate::run::{RunKind, RunState, StatementResult, StatementState};
+
+/// The state of each statement of a schema change. Empty for runs of other kinds, and where the journal has no step.
+pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<StatementResult>, ClusterError> {
+    let Some(plan) = plan_of(run) else { return Ok(Vec::new()) };
+    if run.state == RunState::Done {
+        let sent = plan.passes.iter().flat_map(|pass| &pass.statements);
+        return Ok(sent.map(|index| StatementResult { index: *index, state: StatementState::Applied }).collect());
+    }
+    let body = journal.last_entry(&run.id).await?.map(|(.., body)| body).unwrap_or_default();
+    let Some((run_plan, state)) = recorded(run, &body) else { return Ok(Vec::new()) };
+    let mut results = state.results(&run_plan);
+    // What a person has done by hand about the last pass is unknown.
+    let by_hand = plan.passes.get(state.pass).filter(|_| run.state == RunState::Forgotten);
+    for result in results.iter_mut().filter(|it| by_hand.is_some_and(|pass| pass.statements.contains(&it.index))) {
+        result.state = StatementState::PartlyApplied;
+    }
+    Ok(results)
+}
+
+pub(crate) fn plan_of(run: &RunRow) -> Option<Plan> {
+    Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)
+}
+
+/// A run that has stopped between two statements, or was aborted there.
+pub(crate) struct Unfinished {
+    pub(crate) plan: Plan,
+    /// The files that it has applied, whole or in part.
+    pub(crate) records: Vec<PlannedFile>,
+    /// The number of its first statement that is not applied.
+    pub(crate) next: usize,
+}
+
+/// `None` for a run that has ended in any other way, or whose process was killed.
+pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Option<Unfinished>, ClusterError> {
+    if !matches!(run.state, RunState::Stopped | RunState::RolledBack) {
+        return Ok(None);
+    }
+    let Some((.., body)) = journal.last_entry(&run.id).await?.filter(|(_, step, _)| step == "end") else {
+        return Ok(None);
+    };
+    let state = recorded(run, &body).filter(|(plan, state)| state.is_between_statements(plan));
+    Ok(state.zip(plan_of(run)).and_then(|((run_plan, state), plan)| {
+        let next = state.results(&run_plan).into_iter().find(|result| !result.state.stays())?.index;
+        Some(Unfinished { records: records(&plan, state.reached()), plan, next })
+    }))
+}

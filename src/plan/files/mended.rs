@@ -1,0 +1,203 @@
+//! Lets a file go on at the statement at which an earlier run failed, also after the rest of the file was mended.
+
+use std::collections::BTreeSet;
+
+use sha2::{Digest, Sha256};
+
+use crate::ddl::ast::{Class, Kind};
+use crate::dml::SessionUse;
+use crate::migration::{Direction, Text};
+use crate::plan::PlannedStatement;
+use crate::sql::{Dialect, Statement, may_hold_secret};
+
+/// The digest of every statement that may hold a secret. The journal keeps nothing from which a secret could be guessed.
+const SECRET: &str = "secret";
+
+/// The digests of a file's statements that have run, if the plan's statements up to number `done` are complete. `planned` are
+/// those of the file. `None` if one statement of the file runs as several, and only some of them are complete.
+pub(super) fn digests(planned: &[&PlannedStatement], done: usize) -> Option<Vec<String>> {
+    let is_one = |one: &&PlannedStatement, next: &&PlannedStatement| {
+        let is_replaced = one.source.written.is_some() || next.source.written.is_some();
+        is_replaced && one.source.line == next.source.line && as_written(one) == as_written(next)
+    };
+    let written: Vec<&[&PlannedStatement]> = planned.chunk_by(is_one).collect();
+    let has = |parts: &[&PlannedStatement], is_done: bool| {
+        parts.iter().any(|part| part.touches_cluster() && (part.index <= done) == is_done)
+    };
+    let mut end = written.iter().rposition(|parts| has(parts, true)).map_or(0, |last| last + 1);
+    // A DEALLOCATE would fail without the PREPARE before it.
+    end += written[end..].iter().take_while(|parts| end > 0 && parts[0].effect.kind == Kind::Deallocate).count();
+    let changes = written[..end]
+        .iter()
+        .filter(|parts| !sets_up_session(parts[0].effect.kind) || parts[0].source.written.is_some());
+    changes.map(|parts| (!has(parts, false)).then(|| digest_of(parts[0]))).collect()
+}
+
+fn as_written(statement: &PlannedStatement) -> &str {
+    statement.source.written.as_deref().unwrap_or(&statement.source.sql)
+}
+
+fn digest_of(statement: &PlannedStatement) -> String {
+    // The journal has only a comment in the place of a statement with a secret.
+    if statement.execute.is_empty() && statement.touches_cluster() {
+        SECRET.to_owned()
+    } else {
+        digest(as_written(statement))
+    }
+}
+
+/// Journals hold these digests, so what goes into them must never change. Line ends and indentation do not count.
+fn digest(sql: &str) -> String {
+    if may_hold_secret(sql) {
+        return SECRET.to_owned();
+    }
+    let lines: Vec<&str> = sql.lines().map(str::trim).collect();
+    Sha256::digest(lines.join("\n")).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Whether statements of this kind run again before the file goes on, because later ones need their effect on the session.
+fn sets_up_session(kind: Kind) -> bool {
+    matches!(kind, Kind::Set | Kind::SetRole | Kind::Use) || kind.class() == Class::Transaction
+}
+
+/// Where a partly applied file goes on.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rest {
+    /// The offsets of the statements that do not run again.
+    pub(crate) passed: BTreeSet<usize>,
+    /// The number and the line of the first statement after those that have run; `None` if there is none.
+    pub(crate) begins: Option<(usize, usize)>,
+}
+
+/// Why a file cannot go on where it failed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Mismatch {
+    /// A sentence on the statement that is in the way.
+    pub(crate) why: String,
+    /// The file has none of the statements that have run, so it may be another file of the same name.
+    pub(crate) is_unrelated: bool,
+}
+
+/// Finds the statements with the digests `applied` at the beginning of a file.
+pub(crate) fn rest(text: &Text, applied: &[String], dialect: Dialect) -> Result<Rest, Mismatch> {
+    let (mut walk, mut why, mut is_unrelated) = (Walk { applied, ..Walk::default() }, None, !applied.is_empty());
+    let read = text.each(Direction::Up, dialect, |statement| {
+        is_unrelated &= !applied.contains(&digest(statement.text));
+        why = why.take().or_else(|| walk.step(statement).err());
+        Ok(())
+    });
+    let lacks = (!walk.applied.is_empty()).then(|| "A statement that has run is no longer in the file.".to_owned());
+    match why.or(lacks) {
+        // The planner reports an unreadable file, with the place.
+        Some(why) if read.is_ok() => Err(Mismatch { why, is_unrelated }),
+        _ => Ok(walk.rest),
+    }
+}
+
+/// The state of [`rest`] between two statements.
+#[derive(Default)]
+struct Walk<'a> {
+    /// The digests that have yet to be found.
+    applied: &'a [String],
+    rest: Rest,
+    /// How many statements have been read.
+    number: usize,
+    /// The line and the digest of the last statement that was found.
+    last: (usize, String),
+    /// The user variables that the new session will have.
+    variables: BTreeSet<String>,
+    /// A row change will have run in the new session, for `LAST_INSERT_ID()` to refer to.
+    has_changed_rows: bool,
+}
+
+impl Walk<'_> {
+    fn step(&mut self, statement: &Statement<'_>) -> Result<(), String> {
+        self.number += 1;
+        let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
+        let (uses, line) = (SessionUse::of(statement.text, statement.dialect), statement.position.line);
+        let (place, own) = (format!("Statement {} (line {line})", self.number), (line, digest(statement.text)));
+        let lacks_value = uses.looks_back && !self.has_changed_rows || !uses.reads.is_subset(&self.variables);
+        let runs = match self.applied.split_first() {
+            Some((expected, later)) if *expected == own.1 => {
+                (self.applied, self.last) = (later, own);
+                false
+            }
+            // A computed value would be another one now.
+            Some(_) if sets_up_session(kind) => !(lacks_value || uses.reads_tables || uses.is_volatile),
+            Some(_) => return Err(format!("{place} is not the one that has run in its place.")),
+            // A plan does not show whether equal neighbours on one line are one statement in parts, or two.
+            None if own == self.last => return Err(format!("{place} may have run already.")),
+            // The variables in the body of a stored program are read only when it is called.
+            None if lacks_value && kind.class() != Class::Ddl && !self.rest.passed.is_empty() => {
+                return Err(format!("{place} needs a value that an applied statement had left in the session."));
+            }
+            None => {
+                self.rest.begins.get_or_insert((self.number, line));
+                self.has_changed_rows |= kind.class() == Class::Dml;
+                true
+            }
+        };
+        if runs {
+            self.variables.extend(uses.sets);
+        } else {
+            self.variables
+                .retain(|name| !uses.sets.contains(name) && (kind != Kind::Call || !uses.names.contains(name)));
+            self.rest.passed.insert(statement.offset);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The statements of `file` that run after those in `applied`, or why none does.
+    fn goes_on(applied: &[&str], file: &str) -> Result<String, String> {
+        let (dialect, text) = (Dialect::new("10.11.19".parse().unwrap()), Text::new("f.sql", file));
+        let applied: Vec<String> = applied.iter().copied().map(digest).collect();
+        let rest = rest(&text, &applied, dialect).map_err(|mismatch| mismatch.why)?;
+        let mut runs = Vec::new();
+        let collect = |statement: &Statement<'_>| {
+            runs.push(statement.text.to_owned());
+            Ok(())
+        };
+        Text { passed: rest.passed, ..text }.each(Direction::Up, dialect, collect).unwrap();
+        Ok(runs.join("; "))
+    }
+
+    #[test]
+    fn applied_statements_are_passed_over_and_settings_run_again() {
+        for (applied, file, expected) in [
+            (&["DROP TABLE a"][..], "-- new\n  DROP TABLE a;\nDROP TABLE b", "DROP TABLE b"),
+            (&["DROP TABLE a"], "SET @n = 1; DROP TABLE a; UPDATE b SET n = @n", "SET @n = 1; UPDATE b SET n = @n"),
+            (&["DROP TABLE a"], "SET @n = NOW(); DROP TABLE a; DROP TABLE b", "DROP TABLE b"),
+            (&["DELETE FROM a"], "DELETE FROM a;\nDELETE FROM a", "DELETE FROM a"),
+            (&["CREATE USER u IDENTIFIED BY 'x'"], "CREATE USER u IDENTIFIED BY 'x'; DROP TABLE b", "DROP TABLE b"),
+        ] {
+            assert_eq!(goes_on(applied, file).as_deref(), Ok(expected), "{file}");
+        }
+    }
+
+    #[test]
+    fn what_could_run_twice_or_with_a_lost_value_is_named() {
+        let insert = "INSERT INTO a VALUES ()";
+        for (applied, file, expected) in [
+            (
+                &["DROP TABLE a", "DROP TABLE b"][..],
+                "DROP TABLE a;\nDROP TABLE c",
+                "Statement 2 (line 2) is not the one",
+            ),
+            (&["DROP TABLE a", "DROP TABLE b"], "DROP TABLE a", "no longer in the file"),
+            (&[insert], "INSERT INTO a VALUES (); INSERT INTO b VALUES (LAST_INSERT_ID())", "needs a value"),
+            (
+                &[insert],
+                "SET @n = (SELECT MAX(n) FROM a); INSERT INTO a VALUES (); UPDATE b SET n = @n",
+                "needs a value",
+            ),
+            (&["CALL p()"], "CALL p(); CALL p()", "may have run"),
+        ] {
+            assert!(goes_on(applied, file).unwrap_err().contains(expected), "{file}");
+        }
+    }
+}
