@@ -9,7 +9,6 @@ mod dependents;
 mod files;
 mod guards;
 mod keep_dropped;
-mod mended;
 mod platform;
 mod preflight;
 mod programs;
@@ -25,7 +24,7 @@ mod unreplicated;
 mod writer;
 
 pub(super) use cluster_state::observe;
-pub(crate) use mended::mends_open_run;
+pub(crate) use files::mended::mends_open_run;
 pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;

@@ -52,12 +52,15 @@ async fn a_family_is_swapped_under_writes() -> Result<(), String> {
     Ok(())
 }
 
+/// The revert is partial on paper, because FLOAT to DECIMAL may round. These values lose nothing.
 async fn a_killed_revert_brings_a_family_back() -> Result<(), String> {
     let sandbox = shared().await;
     let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_revert").await);
     wire.finish(&apply("st_revert", WIDEN)).await;
     shop.serve_a_round().await;
-    let end = wire.run(&["revert", "--method", "shadow-table"], |step| is_swap(&step.sql)).await;
+    let end = wire
+        .run(&["revert", "--method", "shadow-table", "--accept", "partial-revert"], |step| is_swap(&step.sql))
+        .await;
     assert!(matches!(end, End::Killed(_)), "{end:?}");
     wire.finish(&["resume"]).await;
     shop.close("").await;

@@ -1,9 +1,11 @@
 //! The files and databases of a request: which file is still to run in which database.
 
+pub(super) mod mended;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster_state::unseen;
-use super::{Once, Request, mended};
+use super::{Once, Request};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::config::Settings;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cluster_state::unseen;
-use super::{Once, Request};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{ClusterError, Connector, quote_text};
 use crate::config::Settings;
+use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::{Once, Request};
 use crate::engine::runtime::past_runs::{Unfinished, unfinished};
 use crate::failure::Failure;
 use crate::migration::{Direction, FileId};
