@@ -182,6 +182,20 @@ pub(super) fn early(
     after.foreign_keys.iter().filter(|key| cascades_alone(table, key, before)).map(link).collect()
 }
 
+/// The names of the new foreign keys to other tables that bring the table's last indexes along.
+///
+/// Such an index gives way to a later CREATE INDEX on its columns, but only as long as its foreign key is never renamed.
+pub(super) fn with_implicit_index(table: &TableName, Values { before, after }: Values<'_>) -> Vec<String> {
+    let is_of_new_key = |index: &&Key| {
+        let key = after.foreign_key(&index.name).filter(|key| before.foreign_key(&key.name).is_none());
+        index.generated_for_fk && key.is_some_and(|key| parent_of(table, key) != *table)
+    };
+    let last = after.keys.iter().rev().filter(|index| index.kind == KeyType::Index).take_while(is_of_new_key);
+    let mut names: Vec<String> = last.map(|index| index.name.clone()).collect();
+    names.reverse();
+    names
+}
+
 /// The foreign keys of a table's shadow. `together` are all tables of the swap.
 pub(super) fn of_shadow(
     table: &TableName,

@@ -40,6 +40,9 @@ pub struct ShadowTable {
     /// The new foreign keys that cascade, as the original table has them during the backfill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub early: Vec<Link>,
+    /// The new foreign keys whose index the server makes, in the order of these indexes. They have their own names from the start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with_implicit_index: Vec<String>,
     /// The old and the new name of each renamed column.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<(String, String)>,
@@ -151,6 +154,7 @@ impl<'s> TableChange<'s> {
             foreign_keys: foreign_keys::of_shadow(self.table, self.values, together)?,
             restricting: foreign_keys::restricting(self.table, self.values),
             early: foreign_keys::early(self.table, self.values, together)?,
+            with_implicit_index: foreign_keys::with_implicit_index(self.table, self.values),
             renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             children: Vec::new(),
             keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))

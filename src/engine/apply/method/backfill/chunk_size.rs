@@ -9,9 +9,9 @@ const PART: Duration = Duration::from_millis(5);
 /// The upper limit of a chunk's target time on a distant node. There a chunk's eight round trips would take a hundred times as
 /// long as its work, so the target grows to a third of a round trip.
 const FAR_PART: Duration = Duration::from_millis(20);
-/// The target time for a chunk of a table copy. Every row of the table passes through it, and the mirror costs the clients
-/// something until it ends, so it trades some latency for a shorter run.
-const COPY_PART: Duration = Duration::from_millis(25);
+/// The bounds of the target time for a chunk of a table copy, which is a tenth of `max_stall`. The mirror costs the clients
+/// something until the copy ends, so it trades latency for a shorter run: the lower bound takes about twice as long as the upper.
+const COPY_PART: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(100));
 /// The longest pause after a chunk of a table copy.
 const COPY_REST: Duration = Duration::from_millis(5);
 /// The longest pause after a chunk. Below this limit, the pause is twice the chunk's duration.
@@ -71,8 +71,12 @@ impl ChunkSize {
         Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
-    pub(crate) fn for_copy(round_trip: Duration) -> Self {
-        Self { part: COPY_PART, longest_rest: COPY_REST, ..Self::at_distance(round_trip) }
+    pub(crate) fn for_copy(round_trip: Duration, max_stall: Duration) -> Self {
+        Self {
+            part: (max_stall / 10).clamp(COPY_PART.0, COPY_PART.1),
+            longest_rest: COPY_REST,
+            ..Self::at_distance(round_trip)
+        }
     }
 
     pub(crate) fn size(&self) -> u64 {

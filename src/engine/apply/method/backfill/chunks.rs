@@ -52,7 +52,10 @@ pub(super) async fn run(
     let of_copy = statement.rows().and_then(|rows| rows.lock.clone());
     let round_trip = open.session.round_trip();
     let (mut pace, expected) = match of_copy {
-        Some(_) => (ChunkSize::for_copy(round_trip), Some(estimated_rows(&mut open.session, parts).await?)),
+        Some(_) => (
+            ChunkSize::for_copy(round_trip, cx.plan.policy.max_stall),
+            Some(estimated_rows(&mut open.session, parts).await?),
+        ),
         None => (ChunkSize::at_distance(round_trip), None),
     };
     let most_threads = if of_copy.is_some() { Some(thread_limit(&mut cx.nodes).await?) } else { None };

@@ -100,15 +100,7 @@ impl ShadowTableDriver<'_> {
         for alter in &table.alters {
             self.send(cx, alter.clone(), &self.before).await?;
         }
-        let links = table.foreign_keys.iter().filter(|key| !key.after_backfill).map(|key| {
-            // A key to the table itself refers to the original table for now: there each row's parent exists already.
-            let parent = self.tables.iter().find(|other| other.table == key.link.parent && other.table != table.table);
-            Link {
-                parent: parent.map_or(key.link.parent.clone(), ShadowTable::shadow),
-                ..key.link.during(KeyStage::Backfill)
-            }
-        });
-        self.relink(cx, &draft, &[], &links.collect::<Vec<_>>()).await?;
+        self.link_draft(cx, table).await?;
         let show = format!("SET STATEMENT wsrep_sync_wait = 9 FOR SHOW CREATE TABLE {}", draft.quoted());
         let mut texts: Vec<Option<String>> = Vec::new();
         for node in 0..cx.nodes.len() {

@@ -6,8 +6,8 @@ use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Key, same_name};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::shadow_table::surroundings::definition;
-use crate::plan::Link;
 use crate::plan::facts::TableName;
+use crate::plan::{KeyStage, Link, ShadowTable};
 
 /// The rows need no check: the old and the new parent hold the same keys.
 const UNCHECKED: &str = "; SET SESSION foreign_key_checks = 0";
@@ -52,6 +52,25 @@ impl ShadowTableDriver<'_> {
         for of_child in moves.chunk_by(|one, other| one.1.child == other.1.child) {
             let (from, to): (Vec<Link>, Vec<Link>) = of_child.iter().cloned().unzip();
             self.relink(cx, &to[0].child, &from, &to).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives the empty draft the foreign keys that it has during the backfill.
+    pub(super) async fn link_draft(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let links = table.foreign_keys.iter().filter(|key| !key.after_backfill).map(|key| &key.link);
+        let (named, renamed): (Vec<&Link>, Vec<&Link>) =
+            links.partition(|it| table.with_implicit_index.contains(&it.name));
+        // A key to the table itself refers to the original table for now: there each row's parent exists already.
+        let to_shadow = |link: Link| {
+            let parent = self.tables.iter().find(|other| other.table == link.parent && other.table != table.table);
+            Link { parent: parent.map_or(link.parent.clone(), ShadowTable::shadow), ..link }
+        };
+        let renamed: Vec<Link> = renamed.into_iter().map(|link| to_shadow(link.during(KeyStage::Backfill))).collect();
+        self.relink(cx, &table.draft(), &[], &renamed).await?;
+        for link in table.with_implicit_index.iter().filter_map(|name| named.iter().find(|link| link.name == *name)) {
+            let (index, key) = (quote_name(&link.name), to_shadow(Link::clone(link)).clause());
+            self.send(cx, format!("ALTER TABLE {} DROP KEY {index}, {key}", table.draft().quoted()), UNCHECKED).await?;
         }
         Ok(())
     }
