@@ -57,7 +57,7 @@ pub(crate) struct Args {
     #[arg(long)]
     install_packages: bool,
     /// Rows of the table. Below some hundred thousand, a rebuild is too short to be worth a roll.
-    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1_000..))]
+    #[arg(long, value_name = "N", default_value_t = 400_000, value_parser = clap::value_parser!(u64).range(1_000..))]
     rows: u64,
     /// Write the page of the run to this file, as `schema report --out` does.
     #[arg(long, value_name = "FILE")]
