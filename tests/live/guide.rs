@@ -140,9 +140,10 @@ fn open_window() -> String {
 
 async fn every_command_runs() -> Result<(), Error> {
     let sandbox = cluster().await;
-    // Alembic's history drops a column, to which a reader would agree on the terminal.
+    // Alembic's history and the revert drop a column, to which a reader would agree on the terminal.
     let agreed = ("schema migrate --", "schema migrate --yes --".to_owned());
-    let reader = Reader::new(vec![("Mon-Fri 01:00-05:00 Europe/Berlin", open_window()), agreed]);
+    let reverts = ("schema revert", "schema revert --yes".to_owned());
+    let reader = Reader::new(vec![("Mon-Fri 01:00-05:00 Europe/Berlin", open_window()), agreed, reverts]);
     write_files(&reader);
     let alembic = ALEMBIC.command(&sandbox, "history", true);
     let guides = std::fs::read_dir(project("docs/guide")).unwrap().map(|entry| entry.unwrap().path());
@@ -151,8 +152,8 @@ async fn every_command_runs() -> Result<(), Error> {
     assert!(lines.len() > 20, "only {} commands were found", lines.len());
     let mut detached = false;
     for line in &lines {
-        // A detached run still works on its tables while the next command follows it.
-        if !std::mem::replace(&mut detached, line.contains("--detach")) {
+        // A detached run still works on its tables while the next command follows it. A revert needs them as they were left.
+        if !std::mem::replace(&mut detached, line.contains("--detach")) && !line.starts_with("schema revert") {
             make_tables(&sandbox).await?;
         }
         let mut command = reader.on(&sandbox, line);
