@@ -380,17 +380,19 @@ impl ParentGuard {
         );
         let asked = |cascade: Option<String>| {
             // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
-            // parent might stay after all, and without the checks nothing cascades.
+            // parent might stay after all.
             let action = cascade.map_or(refused.clone(), |cascade| {
                 let ignores = quote_text(&format!("{COMMENTS}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
                 format!(
-                    "BEGIN {CLIENT_TEXT} IF @@foreign_key_checks AND `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
+                    "BEGIN {CLIENT_TEXT} IF `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
                      {theirs}; ELSE {refused} END IF; END;"
                 )
             });
+            // Without the checks a foreign key neither refuses nor cascades, and the row events tell the other nodes so.
             format!(
-                "BEGIN DECLARE `guard met` INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END; SELECT 1 INTO `guard \
-                 met` FROM {} WHERE {theirs} LIMIT 1 LOCK IN SHARE MODE; IF `guard met` THEN {action} END IF; END;",
+                "IF @@foreign_key_checks THEN BEGIN DECLARE `guard met` INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN \
+                 END; SELECT 1 INTO `guard met` FROM {} WHERE {theirs} LIMIT 1 LOCK IN SHARE MODE; IF `guard met` THEN {action} END \
+                 IF; END; END IF;",
                 self.child
             )
         };
@@ -425,10 +427,8 @@ impl ParentGuard {
         let orphan = format!("a write of a row without a parent in `{parent}`, also with IGNORE (error 1452)");
         let mut all = vec![Rejection::new(Writes::Ignoring, orphan)];
         if self.cascade().is_some() {
-            let text = format!(
-                "a DELETE of a row of `{parent}` with children that has IGNORE, names their table, or runs with \
-                 foreign_key_checks = 0, as does such a REPLACE (error 1451)"
-            );
+            let text =
+                format!("a DELETE of a row of `{parent}` with children that has IGNORE, or names their table (error 1451)");
             all.push(of_parent(Writes::DeletingBeside(self.child_name.clone()), text));
         } else if acts(self.on_delete) {
             all.push(of_parent(

@@ -295,6 +295,15 @@ impl Rsu {
                 cx.report(Event::Retry { node: name, statement, text: text.clone() });
                 Answer::Begun(Begun::Stopped(failed_by(&error, text)))
             }
+            // Guards let an orphan in only under `foreign_key_checks = 0`. Such a client usually writes the parent a moment later.
+            Err(error) if error.code() == Some(server_error::NO_REFERENCED_ROW_2) && is_guarded(cx) => {
+                let text = format!(
+                    "Statement {statement} failed on node {name}, because a client with foreign_key_checks = 0 has written a row \
+                     without a parent: {error}"
+                );
+                cx.report(Event::Retry { node: name, statement, text: text.clone() });
+                Answer::Begun(Begun::Stopped(failed_by(&error, text)))
+            }
             Err(error) => {
                 Answer::Failed(failed_by(&error, format!("Statement {statement} failed on node {name}: {error}")))
             }
@@ -368,6 +377,10 @@ impl Rsu {
             Err(error) => Answer::Unsure(error.to_string()),
         }
     }
+}
+
+fn is_guarded(cx: &Context<'_>) -> bool {
+    cx.statements().iter().any(|statement| statement.guards().is_some())
 }
 
 /// Opens the RSU session for one DDL statement, with short lock timeouts and the statement's GTID.
