@@ -53,7 +53,11 @@ pub(super) struct RequestArgs {
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub(super) check_timeout: Duration,
     #[command(flatten)]
-    pub(super) keep: KeepArg,
+    keep_dropped: KeepArg,
+    /// Keep the old table of a shadow table current for so long, such as 30m: `schema revert` then swaps it back at once.
+    /// [default: `keep_old` of the configuration]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    keep_old: Option<Duration>,
 }
 
 /// `--keep-dropped`.
@@ -68,10 +72,13 @@ pub(super) struct KeepArg {
 impl KeepArg {
     /// The policy with what was typed.
     pub(super) fn adjust(self, policy: &mut Policy) {
-        if let Some(time) = self.keep_dropped {
-            policy.keep_dropped = Some(time).filter(|time| !time.is_zero());
-        }
+        policy.keep_dropped = time_to_keep(self.keep_dropped, policy.keep_dropped);
     }
+}
+
+/// What was typed wins over the configuration, and 0 turns keeping off.
+fn time_to_keep(typed: Option<Duration>, configured: Option<Duration>) -> Option<Duration> {
+    typed.or(configured).filter(|time| !time.is_zero())
 }
 
 /// `--method`.
@@ -103,11 +110,18 @@ impl From<MethodArg> for Override {
 }
 
 impl RequestArgs {
+    /// The policy with what was typed.
+    pub(super) fn adjust(&self, policy: &mut Policy) {
+        self.keep_dropped.adjust(policy);
+        policy.keep_old = time_to_keep(self.keep_old, policy.keep_old);
+    }
+
     /// What the engine is to plan, and whether it is about to run.
     pub(super) fn request(&self, to_run: bool) -> Result<Request, Failure> {
         let texts = self.texts()?;
         Ok(Request {
             carried: None,
+            swaps_back: Vec::new(),
             once: self.once(&texts)?,
             texts,
             tenants: self.databases.clone(),

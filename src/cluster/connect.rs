@@ -97,6 +97,11 @@ impl Connector {
         &self.nodes
     }
 
+    /// The account that the program logs in with.
+    pub(crate) fn user(&self) -> &str {
+        &self.credentials.user
+    }
+
     pub(super) fn credentials(&self) -> &Credentials {
         &self.credentials
     }

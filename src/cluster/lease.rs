@@ -33,6 +33,9 @@ pub struct Holder {
     /// The holder acts on [`Requests`]. Earlier versions do not.
     #[serde(default)]
     pub takes_requests: bool,
+    /// The holder takes the lease back after another run has passed it. Earlier versions would stop.
+    #[serde(default)]
+    pub comes_back: bool,
 }
 
 impl Holder {
@@ -46,7 +49,15 @@ impl Holder {
             .map_or_else(|| "?".to_owned(), |user| user.name);
         // The hasher's keys come from the system's source of randomness, and differ from one to the next.
         let taking = format!("{:016x}", RandomState::new().build_hasher().finish());
-        Self { user, host, pid, place: place_of(pid).unwrap_or_default(), taking, takes_requests: true }
+        Self {
+            user,
+            host,
+            pid,
+            place: place_of(pid).unwrap_or_default(),
+            taking,
+            takes_requests: true,
+            comes_back: true,
+        }
     }
 
     /// Whether the process has certainly ended: it belongs to this boot and this name space, and is gone.
@@ -144,6 +155,11 @@ impl LeaseRow {
     /// Whether the process is known to be gone without waiting for its beat.
     pub(crate) fn is_gone(&self) -> bool {
         self.holder.as_ref().is_some_and(Holder::is_gone)
+    }
+
+    /// Whether the holder waits at a checkpoint, and would come back after another run.
+    pub(crate) fn may_be_passed(&self) -> bool {
+        self.waits.is_some() && !self.is_gone() && self.holder.as_ref().is_some_and(|holder| holder.comes_back)
     }
 
     /// Describes the holder.

@@ -25,6 +25,7 @@ pub(crate) use commands::leftovers::leftovers;
 pub(crate) use commands::scarce_ids::scarce_ids;
 pub use runtime::open_run::cut_off;
 pub(crate) use runtime::open_run::{open_run, title_of};
+pub(crate) use runtime::passing::{may_begin_or_pass, refuse_early};
 pub use runtime::recorder::{Recorder, now};
 pub use runtime::reporter::Listener;
 pub(crate) use runtime::reporter::{report_checks, report_end, report_refusal};

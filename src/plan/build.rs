@@ -8,6 +8,7 @@ use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
+use super::method::shadow_table::keep_old;
 use super::method::{parent_hang, swaps};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
@@ -18,7 +19,7 @@ use super::{
     seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
-use crate::ddl::{Moves, Reason};
+use crate::ddl::{Lost, Moves, Reason};
 use crate::reason_code::IN_CHUNKS;
 
 /// Chooses a method for every statement, and groups the statements into passes.
@@ -38,6 +39,8 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         .collect();
     swaps::attach(shadow_tables, &mut statements);
     backfill::watches(&watching, &mut statements, situation);
+    keep_old::withdraw_where_unsafe(&mut statements);
+    keep_old::end_kept_swaps(&mut statements, situation);
     verify_rows::add(&mut statements, &to_innodb, situation);
     let refused = statements.iter().any(|statement| statement.method() == Method::Refuse);
     Plan {
@@ -109,6 +112,10 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     let is_limited = grows && !situation.accepts(WRITE_STALL);
     let stall_model = is_limited.then(|| StallModel { job: job_on(&analysis.job, size), memory: situation.memory });
     let mut destroys = data_loss::measured(analysis.data.destroys, situation);
+    if decision.reasons.iter().any(|reason| reason.code == keep_old::SWAP_BACK) {
+        // An old table is only swapped back if it holds every value exactly.
+        destroys.retain(|destroyed| !matches!(destroyed.loss.lost, Lost::Values { .. }));
+    }
     if let Some(first) = destroys.first_mut() {
         first.not_kept = analysis.data.not_kept;
     }
@@ -189,6 +196,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         destroys,
         deletes,
         keeps: analysis.data.keeps,
+        ends_kept: Vec::new(),
         algorithm: analysis.judgement.algorithm,
         lock: analysis.judgement.lock,
         rehearsal: analysis.rehearsal,

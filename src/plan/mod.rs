@@ -10,6 +10,7 @@ mod execution;
 pub mod facts;
 pub mod files;
 mod method;
+mod passing;
 mod policy;
 mod privileges;
 mod quorum;
@@ -65,9 +66,14 @@ pub use method::passes::passes;
 pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, shell_word, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
+pub(crate) use method::shadow_table::keep_old::SWAP_BACK;
+pub use method::shadow_table::kept_swap::{KeptSwap, KeptTable, SwapBack, SwapId};
 pub use method::shadow_table::{AlterStep, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
 pub(crate) use method::swaps::CHANGE_TOGETHER;
-pub(crate) use method::temporary_names::{GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX};
+pub(crate) use method::temporary_names::{
+    GUARD_PREFIX, KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX,
+};
+pub(crate) use passing::obstacle_to_passing;
 pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;

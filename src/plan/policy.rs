@@ -106,6 +106,9 @@ pub struct Policy {
     /// holds the statements that keep them, and so does not rest on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dropped: Option<Duration>,
+    /// How long the old table of a shadow table stays mirrored, so that `revert` can swap it back; `None` where it is dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_old: Option<Duration>,
     #[serde(default, skip_serializing_if = "VerifyRows::is_auto")]
     pub verify_rows: VerifyRows,
     /// A DELETE without a condition needs consent, as TRUNCATE does.
@@ -154,6 +157,7 @@ impl Policy {
             min_serving: self.min_serving.min(now.min_serving),
             forbid: std::mem::take(&mut self.forbid),
             keep_dropped: self.keep_dropped,
+            keep_old: self.keep_old,
             ..now.clone()
         };
     }
@@ -174,6 +178,7 @@ impl Default for Policy {
             min_serving: 2,
             forbid: Vec::new(),
             keep_dropped: None,
+            keep_old: None,
             verify_rows: VerifyRows::Auto,
             confirm_delete_all: false,
         }

@@ -1,8 +1,10 @@
 //! Writes the migration that takes a run back, and names what it cannot take back.
 
+use std::ops::RangeInclusive;
+
 use super::facts::TableName;
 use super::files::planned::{FileState, PlannedFile};
-use super::{Method, Plan, PlannedStatement};
+use super::{Destroyed, Method, Plan, PlannedStatement};
 use crate::ddl::ast::Class;
 use crate::ddl::model::same_name;
 use crate::ddl::{Loss, Lost};
@@ -19,6 +21,8 @@ pub(crate) const REVERT_TEXT: &str = "inverses";
 pub(crate) struct Revert {
     /// The inverses, the last statement's first.
     pub(crate) sql: Vec<String>,
+    /// The number of each statement that has an inverse, and the place of that in `sql`.
+    places: Vec<(usize, usize)>,
     /// What does not come back: the statement's number, and a sentence.
     pub(crate) stays: Vec<(usize, String)>,
     /// A statement stays applied. Without that, only data that the run has destroyed is missing afterwards.
@@ -26,8 +30,9 @@ pub(crate) struct Revert {
 }
 
 impl Revert {
-    /// `applied` are the statements of `plan` that have run, in order.
-    pub(crate) fn of(plan: &Plan, applied: &[&PlannedStatement]) -> Self {
+    /// `applied` are the statements of `plan` that have run, in order. `swapped_back` are the numbers of those whose old table
+    /// comes back with all its values.
+    pub(crate) fn of(plan: &Plan, applied: &[&PlannedStatement], swapped_back: &[usize]) -> Self {
         let (mut revert, mut zone) = (Self::default(), None);
         for (at, statement) in applied.iter().enumerate().rev().filter(|(_, it)| it.touches_cluster()) {
             let why = match &statement.rollback {
@@ -41,10 +46,14 @@ impl Revert {
                     if std::mem::replace(&mut zone, own) != own {
                         revert.sql.push(own.unwrap_or("SET time_zone = DEFAULT").to_owned());
                     }
+                    revert.places.push((statement.index, revert.sql.len()));
                     revert.sql.extend(rollback.sql.clone());
+                    let is_gone = |it: &&Destroyed| {
+                        !swapped_back.contains(&statement.index) && !matches!(it.loss.lost, Lost::OldTable { .. })
+                    };
                     let lost =
                         |destroyed| (statement.index, format!("What it has destroyed does not come back: {destroyed}"));
-                    revert.stays.extend(statement.destroys.iter().map(lost));
+                    revert.stays.extend(statement.destroys.iter().filter(is_gone).map(lost));
                     None
                 }
                 Some(rollback) => Some(rollback.text.as_str()).filter(|_| !rollback.is_needless()),
@@ -55,6 +64,17 @@ impl Revert {
         }
         revert.stays.reverse();
         revert
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.sql.join(";\n")
+    }
+
+    /// The lines of [`Self::text`] at which the inverses of these neighbouring statements begin.
+    pub(crate) fn lines_of(&self, statements: &[usize]) -> Option<RangeInclusive<usize>> {
+        let line = |place: usize| 1 + self.sql[..place].iter().map(|sql| 1 + sql.matches('\n').count()).sum::<usize>();
+        let lines = self.places.iter().filter(|(index, _)| statements.contains(index)).map(|(_, place)| line(*place));
+        Some(lines.clone().min()?..=lines.max()?)
     }
 
     /// The records that make the run's files pending again. A file of which something stays applied counts as partly applied.
@@ -111,7 +131,7 @@ mod tests {
         let mut catalog = Catalog::from_dump("CREATE TABLE d.t (id INT PRIMARY KEY, a INT);", profile.settings.clone());
         let plan =
             build(analyzed(sql, "d", &mut catalog, &profile), &Situation::new("10.11.19", &Policy::default(), "j"));
-        Revert::of(&plan, &Vec::from_iter(&plan.statements))
+        Revert::of(&plan, &Vec::from_iter(&plan.statements), &[])
     }
 
     #[test]

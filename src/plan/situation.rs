@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::{TableFacts, TableName};
-use super::{Override, Policy, Rates, Rolling};
+use super::{Analysis, KeptSwap, Override, Policy, Rates, Rolling, SwapBack};
 use crate::ddl::Reason;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
@@ -41,6 +41,10 @@ pub struct Situation<'a> {
     pub unguardable: &'a BTreeMap<usize, Reason>,
     /// By table: why no trigger can record or fence client writes to it.
     pub no_triggers: &'a BTreeMap<TableName, Reason>,
+    /// The swaps of earlier runs whose old tables are kept.
+    pub kept_swaps: &'a [KeptSwap],
+    /// For a revert: those of them that it swaps back.
+    pub swaps_back: &'a [SwapBack],
 }
 
 impl<'a> Situation<'a> {
@@ -62,7 +66,14 @@ impl<'a> Situation<'a> {
             home,
             unguardable: &NO_REASONS,
             no_triggers: &NO_TABLES,
+            kept_swaps: &[],
+            swaps_back: &[],
         }
+    }
+
+    /// The kept swap that stands in for this statement of a revert.
+    pub(crate) fn swap_back_of(&self, analysis: &Analysis) -> Option<&'a SwapBack> {
+        self.swaps_back.iter().find(|back| back.lines.contains(&analysis.source.line))
     }
 
     pub(super) fn accepts(&self, code: &str) -> bool {

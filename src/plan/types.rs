@@ -9,7 +9,7 @@ use super::facts::TableName;
 use super::files::planned::PlannedFiles;
 use super::{
     ConversionWindow, Execution, GuardObject, LateCheck, Method, Need, Policy, Rates, RowWork, ShadowColumn,
-    ShadowTable, StallModel, TableCopy, TableGuards,
+    ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
@@ -137,6 +137,9 @@ pub struct StatementEffect {
     /// The tables that the statement concerns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableName>,
+    /// The tables to which the foreign keys of its table refer afterwards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parents: Vec<TableName>,
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`.
     pub operations: Vec<ClauseSummary>,
     /// The privileges that the statement needs.
@@ -188,6 +191,9 @@ pub struct PlannedStatement {
     /// The dropped columns and tables that are kept for `restore`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps: Vec<Keeps>,
+    /// The earlier swaps whose old tables are dropped before this statement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends_kept: Vec<SwapId>,
     /// The algorithm that the server will use; `None` for statements that have none.
     pub algorithm: Option<Algorithm>,
     /// The weakest lock that the server accepts with that algorithm.

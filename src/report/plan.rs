@@ -10,8 +10,8 @@ use crate::ddl;
 use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
-    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Plan, PlannedStatement,
-    ROLL_GUARDED, Revert, WRITES_FENCED, seconds,
+    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Pass, Plan,
+    PlannedStatement, ROLL_GUARDED, Revert, WRITES_FENCED, seconds,
 };
 use crate::reason_code::STALL_UNKNOWN;
 
@@ -408,9 +408,19 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
 
 /// A line on whether `schema revert` can take the plan back, and for how long.
 fn revertible(plan: &Plan) -> String {
-    let mut stay = Vec::from_iter(Revert::of(plan, &Vec::from_iter(&plan.statements)).stays.iter().map(|it| it.0));
+    let keeps_old = |pass: &&Pass| {
+        let mut tables =
+            pass.statements.iter().filter_map(|index| plan.statement(*index)).flat_map(|it| it.shadow_tables());
+        tables.any(|table| table.back.is_some())
+    };
+    let swapped_back: Vec<usize> = plan.passes.iter().filter(keeps_old).flat_map(|it| it.statements.clone()).collect();
+    let revert = Revert::of(plan, &Vec::from_iter(&plan.statements), &swapped_back);
+    let mut stay = Vec::from_iter(revert.stays.iter().map(|it| it.0));
     stay.dedup();
     let kept = plan.statements.iter().flat_map(|statement| &statement.keeps).map(|keeps| &keeps.until).min();
+    if let Some(time) = plan.policy.keep_old.filter(|_| stay.is_empty() && !swapped_back.is_empty()) {
+        return format!("`schema revert` can swap the old table back for {}.", seconds(time.as_secs_f64()));
+    }
     match (stay.as_slice(), kept) {
         ([], None) => "`schema revert` can take it back, until its tables are changed again.".to_owned(),
         ([], Some(until)) => format!("`schema revert` can take it back until {}.", printable(until)),

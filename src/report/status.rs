@@ -16,7 +16,7 @@ use crate::plan::facts::ScarceIds;
 use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
-use crate::plan::thousands;
+use crate::plan::{KeptSwap, shell_word, thousands};
 use crate::run::OpenRun;
 use crate::verify::Leftover;
 
@@ -31,6 +31,8 @@ pub struct Status {
     pub run: Seen<Option<OpenRun>>,
     /// What was dropped and is kept; the reason where no node answered.
     pub kept: Seen<Vec<Kept>>,
+    /// The swaps whose old tables are kept, each with a sentence on why it cannot be swapped back, if so.
+    pub kept_swaps: Vec<(KeptSwap, Option<String>)>,
     /// What runs have left, and no open run needs.
     pub leftovers: Vec<Leftover>,
     pub scarce_ids: Vec<ScarceIds>,
@@ -290,6 +292,9 @@ pub fn human(status: &Status, style: Style) -> String {
             let _ = writeln!(out, "{} what was dropped and is kept: {why}", style.bad("not seen:"));
         }
     }
+    for (swap, obstacle) in &status.kept_swaps {
+        let _ = writeln!(out, "{}", kept_swap(swap, obstacle.as_deref(), style));
+    }
     for contradiction in status.contradictions() {
         let _ = writeln!(out, "{} {contradiction}", style.warn("!"));
     }
@@ -302,6 +307,26 @@ pub fn human(status: &Status, style: Style) -> String {
         let _ = writeln!(out, "{} {}", style.warn("!"), printable(&text));
     }
     out
+}
+
+/// A line on the old tables of a swap. Each write costs a second one until they are dropped, so useless ones are a warning.
+fn kept_swap(swap: &KeptSwap, obstacle: Option<&str>, style: Style) -> String {
+    let (run, names, until) = (&swap.id.run, swap.names(), &swap.until);
+    let purge = swap.tables.first().map(|kept| shell_word(&kept.back.table.to_string())).unwrap_or_default();
+    let text = match obstacle {
+        _ if swap.has_expired => format!(
+            "The old table of {names} has expired, and is still kept current. `schema purge` or the next run drops it."
+        ),
+        Some(why) => {
+            format!("The old table of {names} can no longer be swapped back. {why} `schema purge {purge}` drops it.")
+        }
+        None => {
+            let text =
+                format!("The old table of {names} is kept until {until} UTC. `schema revert {run}` swaps it back.");
+            return printable(&text).into_owned();
+        }
+    };
+    format!("{} {}", style.warn("!"), printable(&text))
 }
 
 /// A balancer's kind, which is the first word of its name; the whole name where there are several of that kind.
@@ -343,6 +368,10 @@ pub fn json(status: &Status) -> Value {
             Err(why) => json!({"node": node.node, "address": node.address, "seen": false, "why": why.why}),
         })
         .collect();
+    let old_tables = status.kept_swaps.iter().map(|(swap, obstacle)| {
+        let tables: Vec<String> = swap.tables.iter().map(|kept| kept.back.table.to_string()).collect();
+        json!({"run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired, "obstacle": obstacle})
+    });
     json!({
         "v": 1,
         "complete": status.is_complete(),
@@ -352,6 +381,7 @@ pub fn json(status: &Status) -> Value {
         "run": status.run.as_ref().ok().and_then(Option::as_ref).map(OpenRun::json),
         "journal_error": status.run.as_ref().err().map(|why| &why.why),
         "kept": status.kept.as_ref().ok().map(|kept| super::keep_dropped::json(kept)),
+        "old_tables": old_tables.collect::<Vec<_>>(),
         "leftovers": status.leftovers,
         "scarce_ids": status.scarce_ids,
         "contradictions": status.contradictions(),

@@ -25,13 +25,15 @@ pub enum RunKind {
     Calibrate,
     /// `schema apply` where files are only recorded, as with `--baseline`.
     Record,
+    /// `schema purge` of old tables that were kept for a swap back.
+    Purge,
     /// A kind that a later release wrote into the journal.
     Other,
 }
 
 impl RunKind {
-    /// The kinds of run that change nothing themselves, so that nothing is left to do when their process dies.
-    pub(crate) const HARMLESS: [Self; 4] = [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record];
+    /// The kinds of run that change none of the user's objects themselves, so that nothing is left to do when their process dies.
+    pub(crate) const HARMLESS: [Self; 5] = [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record, Self::Purge];
 
     /// The command that continues such a run after it has stopped.
     pub(crate) fn resume_command(self) -> &'static str {

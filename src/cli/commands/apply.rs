@@ -43,39 +43,56 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Run a plan that `schema plan --out` has saved. It is refused when it has gone stale.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "databases", "once", "baseline", "check_timeout", "keep_dropped"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "databases", "once", "baseline", "check_timeout", "keep_dropped", "keep_old"])]
     plan: Option<PathBuf>,
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+/// The options of the commands that plan a migration and run it.
+#[derive(Debug, clap::Args)]
+pub(super) struct RunArgs {
     /// Print the plan, and stop before the first change.
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     #[command(flatten)]
     pacing: PacingArgs,
     /// The share of the time in which row changes and copies work, such as 25%. `schema throttle` changes it meanwhile.
     #[arg(long, value_name = "SHARE", value_parser = pacing::percent)]
     throttle: Option<u8>,
     #[command(flatten)]
-    detach: Detach,
+    pub(super) detach: Detach,
     #[command(flatten)]
     consent: Consent,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
-    format: RunFormat,
+    pub(super) format: RunFormat,
     #[command(flatten)]
-    metrics: MetricsArg,
+    pub(super) metrics: MetricsArg,
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(super) connection: ConnectionArgs,
+}
+
+impl RunArgs {
+    pub(super) fn options(&self) -> RunOptions {
+        RunOptions { format: self.format, dry_run: self.dry_run, consent: self.consent, accepts: true }
+    }
+
+    pub(super) fn pacing(&self, settings: &Settings) -> Pacing {
+        Pacing { throttle: self.throttle, ..self.pacing.over(settings.pacing.clone()) }
+    }
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    if args.detach.is_due() {
+    if args.run.detach.is_due() {
         return crate::cli::block_on(detach::start());
     }
     crate::cli::block_on(apply(args, global))
 }
 
 async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let metrics = args.metrics.start(global)?;
-    let mut view = RunView::new(args.format, global);
+    let metrics = args.run.metrics.start(global)?;
+    let mut view = RunView::new(args.run.format, global);
     let ended = prepare_and_run(&args, global, &mut view).await;
     let ended = view.pass_on(ended).and_then(|outcome| match outcome {
         Outcome::Ran(ending) => Ok(view.finish(&ending)),
@@ -92,25 +109,28 @@ enum Outcome {
 
 async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Outcome, Failure> {
     // A dry run writes only the scratch databases of its plan, and none with --read-only.
-    let mut settings = match args.dry_run && global.read_only {
-        true => global.settings(&args.connection)?,
-        false => global.settings_to_change("schema apply", "schema plan", &args.connection)?,
+    let mut settings = match args.run.dry_run && global.read_only {
+        true => global.settings(&args.run.connection)?,
+        false => global.settings_to_change("schema apply", "schema plan", &args.run.connection)?,
     };
-    if !args.dry_run {
+    if !args.run.dry_run {
         global.recorder.announce("apply", &settings);
     }
-    args.request.keep.adjust(&mut settings.policy);
+    args.request.adjust(&mut settings.policy);
     // A file that cannot be read is reported before anybody is asked for a password.
     let wanted = match &args.plan {
         Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
         None => PlanSource::Planned(Box::new(args.request.request(true)?)),
     };
+    if let PlanSource::Saved(saved) = &wanted {
+        settings.policy.keep_old = saved.plan.policy.keep_old;
+    }
     if matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(request)) {
         return Ok(Outcome::Idle("There are only comments: nothing is to be done."));
     }
     let connector = global.connect(&settings).await?;
     connector.keep_sessions();
-    let ended = plan_and_run(wanted, args, &connector, &settings, global, view).await;
+    let ended = plan_and_run(wanted, args, &connector, &mut settings, global, view).await;
     connector.close_kept_sessions().await;
     ended
 }
@@ -119,12 +139,14 @@ async fn plan_and_run(
     wanted: PlanSource,
     args: &Args,
     connector: &Connector,
-    settings: &Settings,
+    settings: &mut Settings,
     global: &Global,
     view: &mut RunView,
 ) -> Result<Outcome, Failure> {
-    let resumed = match engine::may_begin(connector, settings).await {
-        Ok(()) => None,
+    let way_is_free = engine::may_begin_or_pass(connector, settings).await;
+    let (passes, settings) = (matches!(way_is_free, Ok(true)), &*settings);
+    let resumed = match way_is_free {
+        Ok(_) => None,
         Err(_) if mends_open_run(&wanted, connector, settings).await => None,
         Err(open) => resume_earlier_attempt(&wanted, args, connector, settings, view).await?.ok_or(open).map(Some)?,
     };
@@ -146,8 +168,10 @@ async fn plan_and_run(
         let idle = only_record(&planned.plan, args, connector, settings, global).await?;
         return Ok(resumed.map_or(idle, Outcome::Ran));
     }
-    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: true };
-    let pacing = Pacing { throttle: args.throttle, ..args.pacing.over(settings.pacing.clone()) };
+    if passes {
+        engine::refuse_early(&planned.plan, connector, settings).await?;
+    }
+    let (options, pacing) = (args.run.options(), args.run.pacing(settings));
     let mut ending = run_paced((planned, pacing.clone()), &options, connector, settings, global, view).await?;
     if let PlanSource::Planned(request) = &wanted
         && ending.as_ref().is_some_and(|ending| ending.outgrown)
@@ -176,7 +200,7 @@ async fn resume_earlier_attempt(
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
     let PlanSource::Planned(request) = wanted else { return Ok(None) };
-    if request.once == planner::Once::No || args.dry_run || !args.consent.yes && Terminal::open().is_some() {
+    if request.once == planner::Once::No || args.run.dry_run || !args.run.consent.yes && Terminal::open().is_some() {
         return Ok(None);
     }
     let Some(run) = engine::earlier_attempt(request, connector, settings).await else { return Ok(None) };
@@ -197,11 +221,11 @@ async fn only_record(
         return Ok(Outcome::Idle(report::files::NOTHING_PENDING));
     }
     let page = report::plan::human(plan, &[], global.detail(), screen::of_stdout());
-    if args.dry_run {
-        return if args.format == RunFormat::Human { output::print(&page) } else { Ok(()) }
+    if args.run.dry_run {
+        return if args.run.format == RunFormat::Human { output::print(&page) } else { Ok(()) }
             .map(|()| Outcome::Idle(DRY_RUN));
     }
-    args.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
+    args.run.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
     engine::close_mended(&plan.files, connector, settings).await?;
     engine::record_files(&plan.files, connector, settings).await?;
     Ok(Outcome::Idle("The files are recorded as applied. No statement was to be run."))

@@ -138,7 +138,7 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
         true => global.settings_to_change("schema plan --calibrate", "schema plan", &args.connection)?,
         false => global.settings(&args.connection)?,
     };
-    args.request.keep.adjust(&mut settings.policy);
+    args.request.adjust(&mut settings.policy);
     let request = args.request.request(false)?;
     let connector = Connector::open(&settings).await?;
     if args.calibrate {
@@ -164,7 +164,7 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
 /// Without a cluster: what the version, the dump and the text show.
 fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
     let mut policy = Offline::load(global.config.as_deref())?.policy;
-    args.request.keep.adjust(&mut policy);
+    args.request.adjust(&mut policy);
     let texts = args.request.texts()?;
     let profile = ServerProfile::of(version);
     let mut catalog = match &args.schema {

@@ -11,13 +11,15 @@ use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::{Kept, moment, purged};
 use crate::engine::commands::keep_dropped::kept;
+use crate::engine::commands::keep_old;
 use crate::engine::planner::Planned;
 use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
+use crate::plan::KeptSwap;
 use crate::run::Ending;
 
-/// Removes for good what was dropped with `keep_dropped` and whose time is over.
+/// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
 /// It is planned like any other change: where a large table would hold up the writes of the cluster, the nodes remove it
 /// one after the other, out of rotation. Asks before it begins.
@@ -29,7 +31,7 @@ Examples:
   schema purge --leftovers
   schema purge app.users.email")]
 pub(crate) struct Args {
-    /// Only these, also before their time: DB.TABLE or DB.TABLE.COLUMN, as `schema restore` lists them.
+    /// Only these, also before their time: DB.TABLE or DB.TABLE.COLUMN, as `schema restore` or `schema status` lists them.
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Remove what runs have left and no open run needs: guard triggers, shadow columns, copies. `schema status` names them.
@@ -81,12 +83,27 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         return purge_leftovers(args, &connector, &mut settings, global, view).await;
     }
     let all = kept(&connector).await.map_err(unseen)?;
+    let mut old_tables = keep_old::kept_swaps(&connector, &settings).await.map_err(unseen)?;
+    let has_table =
+        |swap: &KeptSwap, name: &String| swap.tables.iter().any(|kept| kept.back.table.to_string() == *name);
+    old_tables.retain(|swap| match args.names.as_slice() {
+        [] => swap.has_expired,
+        names => names.iter().any(|name| has_table(swap, name)),
+    });
     let wanted: Vec<Kept> = if args.names.is_empty() {
         let now = jiff::Timestamp::now();
         all.iter().filter(|one| one.is_due(now)).cloned().collect()
     } else {
-        args.names.iter().map(|name| named(name, &all).cloned()).collect::<Result<_, _>>()?
+        let others = args.names.iter().filter(|name| !old_tables.iter().any(|swap| has_table(swap, name)));
+        others.map(|name| named(name, &all).cloned()).collect::<Result<_, _>>()?
     };
+    if !old_tables.is_empty() {
+        let done = purge_old_tables(&old_tables, args, &connector, &settings).await?;
+        if wanted.is_empty() {
+            return Ok(Purged::Idle(done));
+        }
+        output::note(&done);
+    }
     if wanted.is_empty() {
         let next = all.iter().min_by_key(|one| one.label.term.until);
         let next = next.map(|one| format!(" The next is `{}`, on {}.", one.was(), moment(one.label.term.until)));
@@ -112,6 +129,24 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
         planned = planner::plan(&connector, &settings, &request).await?;
     }
     carry_out(planned, args, &connector, &settings, global, view).await
+}
+
+/// Drops the old tables of swaps, and returns a sentence on what was done.
+async fn purge_old_tables(
+    swaps: &[KeptSwap],
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<String, Failure> {
+    let names = swaps.iter().map(KeptSwap::names).collect::<Vec<_>>().join(", ");
+    let names = crate::report::printable(&names);
+    if args.dry_run {
+        return Ok(format!("The old tables of {names} would be dropped. This was a dry run: nothing was changed."));
+    }
+    let page = format!("The old tables of {names} are dropped. `schema revert` then has to copy the rows back.");
+    args.consent.get_for(&page, &connector.cluster_name().await, "Drop them")?;
+    keep_old::purge(swaps, connector, settings).await?;
+    Ok(format!("The old tables of {names} are dropped."))
 }
 
 async fn purge_leftovers(

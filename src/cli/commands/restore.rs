@@ -105,6 +105,6 @@ pub(crate) fn named<'a>(name: &str, all: &'a [Kept]) -> Result<&'a Kept, Failure
 
 /// The statements are those of the program itself: what they drop is not to be kept once more.
 pub(crate) fn own_request(settings: &mut Settings, texts: Vec<Text>) -> Request {
-    settings.policy.keep_dropped = None;
+    (settings.policy.keep_dropped, settings.policy.keep_old) = (None, None);
     Request::new(texts, None)
 }

@@ -14,6 +14,7 @@ use crate::cluster::facts::{Tables, observe_all, tables};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::keep_dropped::kept;
+use crate::engine::commands::keep_old;
 use crate::engine::scratch::database::clean;
 use crate::engine::{leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
@@ -85,11 +86,12 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 /// Looks at everything that is configured.
 pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
-    let (nodes, balancers, run, kept, leftovers, scarce_ids, ()) = tokio::join!(
+    let (nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, ()) = tokio::join!(
         observe_all(connector, SAMPLE),
         balancers(&fleet),
         open_run(connector, settings),
         kept(connector),
+        keep_old::judged(connector, settings, |_| true),
         leftovers(connector, settings),
         scarce_ids(connector),
         clean(connector)
@@ -99,7 +101,7 @@ pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Resu
         grant: error.grant().map(ToOwned::to_owned),
     };
     let (run, kept) = (run.map_err(unseen), kept.map_err(unseen));
-    Ok(Status { nodes, balancers, run, kept, leftovers, scarce_ids, at: jiff::Timestamp::now() })
+    Ok(Status { nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, at: jiff::Timestamp::now() })
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

@@ -110,7 +110,11 @@ pub(crate) async fn exit_code(
     let row = match &run {
         Some(run) => journal.run(run).await?,
         None if journal.exists().await? => {
-            journal.history(RECENT).await?.into_iter().find(|row| matches!(row.kind, RunKind::Apply | RunKind::Upgrade))
+            let recent = journal.history(RECENT).await?.into_iter();
+            // A run that has waited ends after those that have passed it.
+            recent
+                .filter(|row| matches!(row.kind, RunKind::Apply | RunKind::Upgrade))
+                .max_by_key(|row| row.ended.clone())
         }
         None => None,
     };

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
-pub(crate) use tables::counters;
 pub use tables::{Tables, TablesSeen, tables};
+pub(crate) use tables::{counters, table_ids};
 
 use super::{ClusterError, Connector, Node, Session};
 use crate::plan::facts::{NodeFacts, NodeObservation, Unseen};

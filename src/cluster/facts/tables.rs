@@ -7,6 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use super::{filename, unseen};
 use crate::cluster::{ClusterError, Rows, Session, quote_text};
 use crate::plan::facts::{Seen, TableFacts, TableName};
+use crate::plan::{KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Which tables are looked at.
@@ -37,7 +38,8 @@ pub struct TablesSeen {
     pub dictionary: Seen<()>,
 }
 
-/// Looks at tables on one node, over an observer's session. Views are no tables.
+/// Looks at tables on one node, over an observer's session. Views are no tables. The triggers and foreign keys of
+/// kept old tables are left out: a run drops them before it changes a table that they concern.
 ///
 /// # Errors
 /// When the node cannot be asked.
@@ -123,8 +125,9 @@ fn triggers_query(which: Tables<'_>) -> String {
 fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) -> Result<(), ClusterError> {
     for row in triggers.iter() {
         let name = TableName { database: row.get(0)?, table: row.get(1)? };
-        if let Some(facts) = found.get_mut(&name) {
-            facts.triggers.push(row.get(2)?);
+        let trigger: String = row.get(2)?;
+        if let Some(facts) = found.get_mut(&name).filter(|_| !trigger.starts_with(KEPT_MIRROR_PREFIX)) {
+            facts.triggers.push(trigger);
         }
     }
     Ok(())
@@ -186,7 +189,7 @@ fn add_key(found: &mut BTreeMap<TableName, TableFacts>, child: TableName, parent
     if let Some(facts) = found.get_mut(&child) {
         facts.refers_to.push(parent.clone());
     }
-    if let Some(facts) = found.get_mut(&parent) {
+    if let Some(facts) = found.get_mut(&parent).filter(|_| !child.table.starts_with(KEPT_TABLE_PREFIX)) {
         facts.referred_by.push(child);
     }
 }
@@ -235,4 +238,16 @@ pub(crate) async fn counters(session: &mut Session) -> Result<Vec<(TableName, u6
         found.extend(filename::table(&row.get::<String>(0)?).map(|table| (table, next)));
     }
     Ok(found)
+}
+
+/// InnoDB's ids of a table, one for each partition. Instant changes and RENAME keep them; TRUNCATE and a rebuild do not.
+pub(crate) async fn table_ids(session: &mut Session, table: &TableName) -> Result<Vec<u64>, ClusterError> {
+    let mut ids = Vec::new();
+    for row in session.query("SELECT table_id, name FROM information_schema.innodb_sys_tables ORDER BY 1").await?.iter()
+    {
+        if filename::table(&row.get::<String>(1)?).as_ref() == Some(table) {
+            ids.push(row.get(0)?);
+        }
+    }
+    Ok(ids)
 }

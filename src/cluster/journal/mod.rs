@@ -1,4 +1,4 @@
-//! What runs write down, in the cluster itself: three small InnoDB tables in a database of their own.
+//! What runs write down, in the cluster itself: small InnoDB tables in a database of their own (see `tables.rs`).
 //!
 //! `lease` holds one row (see [`super::lease`]), `run` one row a run, `journal` one row for each step's intent with
 //! the state that the step finds. Every write is one transaction that moves the lease's beat and does nothing at all
@@ -6,7 +6,9 @@
 
 mod applied_files;
 mod nested_runs;
+mod passing;
 mod requests;
+mod tables;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use tokio::time::Instant;
 
 pub(crate) use applied_files::Ledgers;
 pub(crate) use nested_runs::WITHIN;
+pub(crate) use passing::Passed;
 pub(crate) use requests::Heard;
 
 use super::lease::{Holder, LeaseRow};
@@ -278,16 +281,6 @@ impl Journal {
         Ok(self.count(&sql).await?.is_some())
     }
 
-    /// The number of rows in `lease`; `None` when that table or one of the other tables is missing.
-    async fn whole_lease_rows(&mut self) -> Result<Option<u64>, ClusterError> {
-        let sql = format!(
-            "SELECT COUNT(*) FROM {db}.lease WHERE NOT EXISTS (SELECT 1 FROM {db}.run WHERE 0) AND NOT EXISTS (SELECT 1 FROM \
-             {db}.journal WHERE 0)",
-            db = self.database
-        );
-        self.count(&sql).await
-    }
-
     /// The number that a query gives; `None` when its table is missing.
     pub(crate) async fn count(&mut self, sql: &str) -> Result<Option<u64>, ClusterError> {
         match self.read(sql).await {
@@ -295,33 +288,6 @@ impl Journal {
             Err(error) if error.is_missing_table() => Ok(None),
             Err(error) => Err(error),
         }
-    }
-
-    /// Makes the database and the tables where they are missing. May be repeated, and by several at a time.
-    ///
-    /// # Errors
-    /// When a privilege is missing or no node can be asked.
-    pub async fn create(&mut self) -> Result<(), ClusterError> {
-        let mut tries = RETRIES;
-        // With the row of the lease, which comes last, everything is there.
-        while !matches!(self.whole_lease_rows().await?, Some(1..)) {
-            tries -= 1;
-            match self.make().await {
-                // Somebody else makes them at the same time.
-                Err(error) if is_conflict(&error) && tries > 0 => {}
-                made => return made,
-            }
-        }
-        Ok(())
-    }
-
-    async fn make(&mut self) -> Result<(), ClusterError> {
-        let statements = schema(&self.database);
-        let session = self.session().await?;
-        for statement in statements {
-            session.execute(&statement, Some(Duration::from_secs(60))).await?;
-        }
-        Ok(())
     }
 
     /// The lease as it stands, as of the last write in the cluster.
@@ -333,8 +299,8 @@ impl Journal {
         LeaseRow::of(&self.read(&LeaseRow::query(&database)).await?, &database)
     }
 
-    /// Takes the lease for a run that begins, or for one that is open. `seen` is the lease as it was found, free or held by
-    /// somebody dead, before the runs were looked at; nobody may have held it since.
+    /// Takes the lease for a run that begins, or for one that is open. `seen` is the lease as it was found, free, held by
+    /// somebody dead, or by a run that is being passed, before the runs were looked at; nobody may have held it since.
     ///
     /// # Errors
     /// When no node can be asked.
@@ -415,7 +381,9 @@ impl Journal {
                 words(&RunState::OPEN)
             ),
         };
-        format!("START TRANSACTION; {change}; COMMIT; {}", LeaseRow::query(db))
+        let passes = new.is_some_and(|new| new.kind == RunKind::Apply) && seen.may_be_passed();
+        let set_aside = if passes { self.set_aside(seen) } else { String::new() };
+        format!("START TRANSACTION; {set_aside}{change}; COMMIT; {}", LeaseRow::query(db))
     }
 
     /// Runs a transaction whose last statement reads the lease.
@@ -637,29 +605,4 @@ impl Journal {
 /// Certification let another transaction win, or the server broke off a wait for a lock.
 fn is_conflict(error: &ClusterError) -> bool {
     matches!(error.code(), Some(server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK))
-}
-
-/// The statements that make the journal's tables. Whoever finds the lease's row finds all of them.
-fn schema(database: &str) -> [String; 5] {
-    [
-        format!("CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"),
-        format!(
-            "CREATE TABLE IF NOT EXISTS {database}.run (id varchar(40) NOT NULL, kind varchar(16) NOT NULL, state varchar(16) NOT \
-             NULL, title text NOT NULL, plan longtext NOT NULL DEFAULT '', summary longtext, holder text NOT NULL, token bigint unsigned \
-             NOT NULL, started datetime(6) NOT NULL, ended datetime(6), PRIMARY KEY (id)) ENGINE=InnoDB"
-        ),
-        format!(
-            "CREATE TABLE IF NOT EXISTS {database}.journal (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, token bigint \
-             unsigned NOT NULL, at datetime(6) NOT NULL, step varchar(64) NOT NULL, body longtext NOT NULL, PRIMARY KEY (run, \
-             seq)) ENGINE=InnoDB"
-        ),
-        format!(
-            "CREATE TABLE IF NOT EXISTS {database}.lease (name varchar(32) NOT NULL, token bigint unsigned NOT NULL, beat bigint \
-             unsigned NOT NULL, run varchar(40), holder text, taken datetime(6), PRIMARY KEY (name)) ENGINE=InnoDB"
-        ),
-        // A row that was lost must not bring back tokens that were given out.
-        format!(
-            "INSERT IGNORE INTO {database}.lease (name, token, beat) SELECT 'cluster', COALESCE(MAX(token), 0), 0 FROM {database}.run"
-        ),
-    ]
 }

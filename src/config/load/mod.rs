@@ -362,6 +362,7 @@ impl Source<'_> {
                 }
             }
         }
+        let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {
             max_stall: self.duration("max_stall", policy.max_stall.as_ref(), default.max_stall)?,
             drain_timeout: self.duration("drain_timeout", policy.drain_timeout.as_ref(), default.drain_timeout)?,
@@ -378,12 +379,8 @@ impl Source<'_> {
             forbid,
             verify_rows,
             confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
-            keep_dropped: match &policy.keep_dropped {
-                Some(time) => {
-                    Some(self.duration("keep_dropped", Some(time), Duration::ZERO)?).filter(|time| !time.is_zero())
-                }
-                None => None,
-            },
+            keep_dropped: unless_zero(self.duration("keep_dropped", policy.keep_dropped.as_ref(), Duration::ZERO)?),
+            keep_old: unless_zero(self.duration("keep_old", policy.keep_old.as_ref(), Duration::ZERO)?),
         })
     }
 

@@ -382,7 +382,8 @@ impl ParentGuard {
             // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
             // parent might stay after all.
             let action = cascade.map_or(refused.clone(), |cascade| {
-                let ignores = quote_text(&format!("{COMMENTS}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
+                let ignores =
+                    quote_text(&format!("{COMMENTS}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
                 format!(
                     "BEGIN {CLIENT_TEXT} IF `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
                      {theirs}; ELSE {refused} END IF; END;"
@@ -427,8 +428,9 @@ impl ParentGuard {
         let orphan = format!("a write of a row without a parent in `{parent}`, also with IGNORE (error 1452)");
         let mut all = vec![Rejection::new(Writes::Ignoring, orphan)];
         if self.cascade().is_some() {
-            let text =
-                format!("a DELETE of a row of `{parent}` with children that has IGNORE, or names their table (error 1451)");
+            let text = format!(
+                "a DELETE of a row of `{parent}` with children that has IGNORE, or names their table (error 1451)"
+            );
             all.push(of_parent(Writes::DeletingBeside(self.child_name.clone()), text));
         } else if acts(self.on_delete) {
             all.push(of_parent(

@@ -80,6 +80,8 @@ pub enum Lost {
     },
     /// Rows that a new key, check or partition does not take: ALTER IGNORE deletes them.
     Misfits,
+    /// The old table that an earlier run keeps for a swap back.
+    OldTable { run: String },
     /// Unknown: a part of the statement was not understood.
     Unknown,
 }
@@ -148,6 +150,12 @@ impl fmt::Display for Loss {
             }
             Lost::Misfits => {
                 write!(f, "ALTER IGNORE deletes the rows of {name} that a new key, check or partition does not take.")
+            }
+            Lost::OldTable { run } => {
+                write!(
+                    f,
+                    "The old table that run {run} keeps of {name} is dropped, so `schema revert` cannot swap it back."
+                )
             }
             Lost::Unknown => write!(f, "A part of the statement was not understood. It may destroy data of {name}."),
         }

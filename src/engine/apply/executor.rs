@@ -5,8 +5,9 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::sleep;
 
-use super::context::Context;
+use super::context::{Context, answer};
 use super::method::rsu::Rsu;
+use super::method::shadow_table::keep_old::end_kept_swaps;
 use super::method::{backfill, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
@@ -39,6 +40,12 @@ impl<'a> Executor<'a> {
             let Self { cx, turns, rsu, surveyor } = self;
             cx.pass = state.pass;
             cx.pacer.meanwhile = state.meanwhile();
+            if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
+                && begins(state)
+                && let Err(error) = Box::pin(end_kept_swaps(cx)).await
+            {
+                return answer(error);
+            }
             if matches!(action, Action::Preflight { .. } | Action::Clear)
                 && let Some(failure) = before_first_node(cx, state).await
             {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::keep_old::kept_swaps;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::ddl::SHADOW_COLUMN_PREFIX;
@@ -21,7 +22,14 @@ pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec
         return Vec::new();
     }
     // Report only what both scans found: a run may have ended in between, and another one begun.
-    first.intersection(&on_all_nodes().await).cloned().collect()
+    let (second, Ok(kept)) = (on_all_nodes().await, kept_swaps(connector, settings).await) else { return Vec::new() };
+    let is_kept = |leftover: &&Leftover| {
+        let (Leftover::Trigger { name, .. }
+        | Leftover::Column { name, .. }
+        | Leftover::Table(TableName { table: name, .. })) = leftover;
+        kept.iter().flat_map(|swap| &swap.tables).any(|table| name.contains(&table.back.tag))
+    };
+    first.intersection(&second).filter(|leftover| !is_kept(leftover)).cloned().collect()
 }
 
 async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, ClusterError> {

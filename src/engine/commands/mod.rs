@@ -3,6 +3,7 @@
 pub(crate) mod balancer_check;
 pub mod calibrate;
 pub mod keep_dropped;
+pub(crate) mod keep_old;
 pub(crate) mod leftovers;
 pub(crate) mod revert;
 pub(crate) mod scarce_ids;

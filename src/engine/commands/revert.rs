@@ -3,24 +3,25 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::journal::{Journal, RunRow, WITHIN};
-use crate::engine::runtime::past_runs::{plan_of, results};
+use crate::engine::runtime::open_run::plan_of;
+use crate::engine::runtime::past_runs::results;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
-use crate::plan::{Plan, PlannedStatement, Revert};
+use crate::plan::{KeptSwap, Plan, PlannedStatement, Revert, SwapBack};
 use crate::run::{RunState, StatementState};
 
-/// A run that can be reverted.
+/// The way back of a run.
 pub(crate) struct Reverting {
-    pub(crate) run: String,
     pub(crate) revert: Revert,
     /// The file records that the revert writes.
     pub(crate) records: Vec<PlannedFile>,
+    pub(crate) swaps_back: Vec<SwapBack>,
 }
 
 /// A schema change that has left something applied.
-struct Past<'r> {
-    row: &'r RunRow,
+pub(crate) struct Past<'r> {
+    pub(crate) row: &'r RunRow,
     plan: Plan,
     /// The numbers of its statements that stay, each with whether it is complete.
     stays: Vec<(usize, bool)>,
@@ -42,22 +43,21 @@ impl<'r> Past<'r> {
     }
 }
 
-/// The way back of the run `wanted`, or else of the last one that has changed something. `runs` are all runs, newest first.
+/// The run `wanted`, or else the last one that has changed something. `runs` are all that have ended, the last one first.
 ///
 /// # Errors
 /// There is no such run (exit 2), or it must not be reverted (exit 3).
-pub(crate) async fn reverting(
+pub(crate) async fn revertible<'r>(
     journal: &mut Journal,
-    runs: &[RunRow],
+    runs: &'r [RunRow],
     wanted: Option<&str>,
-) -> Result<Reverting, Failure> {
+) -> Result<Past<'r>, Failure> {
     let mut later: Vec<Past<'_>> = Vec::new();
     for row in runs {
         match Past::of(journal, row).await? {
             Some(past) if wanted.is_none_or(|id| id == row.id) => {
                 refuse(&past, &later, wanted.is_some())?;
-                let revert = Revert::of(&past.plan, &past.statements());
-                return Ok(Reverting { run: row.id.clone(), records: past.records(&revert), revert });
+                return Ok(past);
             }
             None if wanted == Some(&row.id) => break,
             past => later.extend(past),
@@ -68,6 +68,14 @@ pub(crate) async fn reverting(
 }
 
 impl Past<'_> {
+    /// `kept` are those of the run's swaps whose old tables can be swapped back.
+    pub(crate) fn reverting(&self, kept: &[KeptSwap]) -> Reverting {
+        let swapped_back: Vec<usize> = kept.iter().flat_map(|swap| swap.statements.clone()).collect();
+        let revert = Revert::of(&self.plan, &self.statements(), &swapped_back);
+        let back = |swap: &KeptSwap| Some(SwapBack { lines: revert.lines_of(&swap.statements)?, swap: swap.clone() });
+        Reverting { records: self.records(&revert), swaps_back: kept.iter().filter_map(back).collect(), revert }
+    }
+
     /// The records for the files of which a statement stays. Files that the run has not reached are pending already.
     fn records(&self, revert: &Revert) -> Vec<PlannedFile> {
         let begun: BTreeSet<&String> = self.statements().into_iter().map(|statement| &statement.source.file).collect();

@@ -49,7 +49,7 @@ use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
-use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, named_in_plan, reanalyze};
+use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, SwapBack, named_in_plan, reanalyze};
 use crate::sql::{Dialect, ServerVersion};
 
 /// The default timeout for queries that check rows.
@@ -76,6 +76,8 @@ pub struct Request {
     pub to_run: bool,
     /// Facts reused from the previous statement, when `schema migrate` plans statements one by one.
     pub carried: Option<Carried>,
+    /// For a revert: the kept swaps that stand in for some of its statements.
+    pub swaps_back: Vec<SwapBack>,
 }
 
 /// Whether files that have run in a database are left out.
@@ -114,6 +116,7 @@ impl Request {
             check_timeout: CHECK_TIMEOUT,
             to_run: true,
             carried: None,
+            swaps_back: Vec::new(),
         }
     }
 
@@ -143,6 +146,7 @@ struct Choices<'a> {
     check_timeout: Duration,
     stage: Stage,
     carried: Option<Carried>,
+    swaps_back: &'a [SwapBack],
 }
 
 /// Plans on a live cluster. Reads only.
@@ -156,10 +160,14 @@ pub fn plan<'a>(
     request: &'a Request,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
-        let Request { wanted, ref accepted, check_timeout, way, carried, .. } = *request;
+        let Request { wanted, ref accepted, check_timeout, way, carried, ref swaps_back, .. } = *request;
         let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
-        let planning =
-            Planning::observe(connector, settings, Choices { wanted, accepted, check_timeout, stage, carried }).await?;
+        let planning = Planning::observe(
+            connector,
+            settings,
+            Choices { wanted, accepted, check_timeout, stage, carried, swaps_back },
+        )
+        .await?;
         let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
         let database = database.as_deref();
 
@@ -223,6 +231,7 @@ pub(crate) fn recheck<'a>(
             check_timeout,
             stage: Stage::BeforeRun,
             carried: None,
+            swaps_back: &[],
         };
         let planning = Planning::observe(connector, settings, choices).await?;
 

@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, COPY_TOOL, DataCheck, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+use crate::plan::{Analysis, COPY_TOOL, DataCheck, Plan, ROWS_UNCHECKED, SWAP_BACK, Values, beyond_reading};
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
 const MISFIT: &str = "rows-misfit";
@@ -80,6 +80,7 @@ pub(super) async fn rule_out_copies(
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let checks =
             match (planned.shadow_column(), analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
+                _ if planned.decided_by.iter().any(|code| code == SWAP_BACK) => continue,
                 (_, None) => continue,
                 (Some(shadow), _) => shadow.irregular.clone(),
                 (_, Some((before, after))) if planned.method().swaps() => Values { before, after }.irregular(),

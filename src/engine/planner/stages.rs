@@ -11,7 +11,7 @@ use super::{
     Choices, Request, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count,
     syntax, tables, unreadable, unreplicated, writer,
 };
-use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
@@ -24,7 +24,7 @@ use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
-    Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, Named, Plan, PlannedStatement, Situation, TableGuards,
+    Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards,
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, whole_up_to,
 };
 
@@ -43,6 +43,7 @@ pub(super) struct Planning<'a> {
     spare: &'a Node,
     /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
+    kept_swaps: Vec<KeptSwap>,
 }
 
 /// The reasons found on the cluster against statements or methods. [`Situation`] explains each field.
@@ -73,7 +74,11 @@ impl<'a> Planning<'a> {
         let server = reference(&cluster.nodes)?.clone();
         let (profile, spare) = (profile(&server), connector.node(&cluster.spare).map_err(unseen)?);
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
-        Ok(Self { connector, settings, choices, cluster, server, profile, spare, read_only_account })
+        let journal = quote_name(&settings.journal.database);
+        let kept_swaps = connector.observe(spare, async |session| shadow_table::kept::read(session, &journal).await);
+        // The preflight names a node that does not answer.
+        let kept_swaps = kept_swaps.await.unwrap_or_default();
+        Ok(Self { connector, settings, choices, cluster, server, profile, spare, read_only_account, kept_swaps })
     }
 
     /// Finds out which files are to run, and in which databases.
@@ -128,6 +133,8 @@ impl<'a> Planning<'a> {
             accepted: self.choices.accepted,
             sizes,
             memory: memory(&self.cluster.nodes),
+            kept_swaps: &self.kept_swaps,
+            swaps_back: self.choices.swaps_back,
             ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
         }
     }
@@ -163,7 +170,9 @@ impl<'a> Planning<'a> {
         row_count::count_rows(self.connector, self.spare, analyses, most, limit).await;
         defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
-        for analysis in analyses.iter().filter(|analysis| analysis.is_valid_change()) {
+        // A swap back reads no row, so it takes as long on any table.
+        let situation = self.situation(&tables.sizes);
+        for analysis in analyses.iter().filter(|it| it.is_valid_change() && situation.swap_back_of(it).is_none()) {
             self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
             let (found, misfit) = row_checks::ask(self.connector, self.spare, analysis, &self.choices).await;
             obstacles.of_statements.extend((!found.is_empty()).then_some((analysis.index, found)));

@@ -14,9 +14,10 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::open_run::{held, left};
+use super::passing;
 use super::recorder::Recorder;
 use crate::balancer::Permit;
-use crate::cluster::journal::{Heard, Journal, NewRun, RunRow, Taken, WriteError};
+use crate::cluster::journal::{Heard, Journal, NewRun, Passed, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
@@ -163,18 +164,31 @@ impl JournalWriter {
         may_begin: impl AsyncFn(&mut Journal) -> Result<(), Failure>,
     ) -> Result<Self, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-        journal.create().await.map_err(|error| unusable(&error, settings))?;
-        let run = new_id();
+        let is_change = new.kind == RunKind::Apply;
+        let created = if is_change { journal.create_latest().await } else { journal.create().await };
+        created.map_err(|error| unusable(&error, settings))?;
+        let (run, since) = (new_id(), Instant::now());
         loop {
-            let seen = lease_or_wait(&mut journal).await?;
-            if new.kind != RunKind::Lock
+            let first = journal.lease().await?;
+            let passes = is_change && first.may_be_passed();
+            let seen = if passes { first } else { free_lease(&mut journal, first).await? };
+            if passes {
+                passing::refuse_conflict(&mut journal, &seen, &new.plan).await?;
+            } else if new.kind != RunKind::Lock
                 && let Some(open) = journal.open_run(None).await?
             {
+                // A run that was passed is about to take the lease back.
+                if since.elapsed() < DEAD_AFTER && journal.lease_of(&open.id).await?.may_be_passed() {
+                    tokio::time::sleep(LOOK).await;
+                    continue;
+                }
                 return Err(left(&mut journal, open).await?);
             }
             may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
                 Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
+                // The heartbeat of the waiting run came in between.
+                Taken::Held(lease) if passes && lease.may_be_passed() => {}
                 Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
                 // Another run came and went, and may have left something open.
                 Taken::Moved => {}
@@ -234,7 +248,7 @@ impl JournalWriter {
         let (orders, inbox) = mpsc::channel(8);
         let (loss, lost) = watch::channel(None);
         let (heard, look) = (journal.requests(), Arc::default());
-        tokio::spawn(keep(journal, token, inbox, Arc::clone(&look), loss));
+        tokio::spawn(keep(journal, (run.clone(), token), inbox, Arc::clone(&look), loss));
         Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost, heard, look }
     }
 
@@ -266,7 +280,7 @@ impl JournalWriter {
         &self.run
     }
 
-    /// The lease's fencing token, which makes writes of a former holder fail.
+    /// The fencing token with which the lease was taken. It makes writes of a former holder fail.
     pub fn token(&self) -> u64 {
         self.token
     }
@@ -423,7 +437,7 @@ impl JournalWriter {
 /// The task that owns the journal's session.
 async fn keep(
     mut journal: Journal,
-    token: u64,
+    (own_run, mut token): (String, u64),
     mut inbox: mpsc::Receiver<Order>,
     look: Arc<Notify>,
     loss: watch::Sender<Option<String>>,
@@ -437,6 +451,8 @@ async fn keep(
     let mut has_track = false;
     // Progress records are numbered from the lease token, so a process that takes over uses higher numbers.
     let mut part = token << 24;
+    // The lease may say that this run waits, so another run may pass it.
+    let mut waits = false;
     loop {
         let outcome = tokio::select! {
             biased;
@@ -470,11 +486,19 @@ async fn keep(
                 Some(Order::Look { done }) => (journal.look(token).await, Some(done)),
                 Some(Order::SayWait { wait, hold, done }) => {
                     beats.reset();
-                    (journal.say_wait(token, wait.as_ref(), hold).await, Some(done))
+                    let said = journal.say_wait(token, wait.as_ref(), hold).await;
+                    waits = wait.is_some() || waits && said.is_err();
+                    (said, Some(done))
                 }
                 Some(Order::Write { run, seq, step, body, done }) => {
                     beats.reset();
-                    (journal.write(token, &run, seq, &step, &body).await, Some(done))
+                    // A run that is interrupted at a checkpoint cleans up next, and must not be passed in the middle of that.
+                    let mut written = if waits { journal.say_wait(token, None, false).await } else { Ok(()) };
+                    if written.is_ok() {
+                        waits = false;
+                        written = journal.write(token, &run, seq, &step, &body).await;
+                    }
+                    (written, Some(done))
                 }
                 Some(Order::ChangePlan { run, plan, entry, done }) => {
                     (journal.change_plan(token, &run, &plan, entry.as_ref()).await, Some(done))
@@ -523,7 +547,12 @@ async fn keep(
             },
         };
         if let (Err(WriteError::Lost(lease)), _) = &outcome {
-            let _ = loss.send(Some(lost_to(lease)));
+            match if waits { journal.come_back(&own_run, token).await } else { Ok(Passed::Never) } {
+                Ok(Passed::Never) => drop(loss.send(Some(lost_to(lease)))),
+                Ok(Passed::Back(next)) => token = next,
+                // The next heartbeat asks again.
+                Ok(Passed::Still) | Err(_) => {}
+            }
         }
         match outcome {
             (outcome, Some(done)) => {
@@ -547,6 +576,11 @@ fn lost_to(lease: &LeaseRow) -> String {
 /// Returns the lease once it is free or its holder has proved dead. Refuses if the holder's heartbeat moves.
 async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
     let first = journal.lease().await?;
+    free_lease(journal, first).await
+}
+
+/// Like [`lease_or_wait`], for a lease that was just read.
+async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, Failure> {
     if first.run.is_none() || first.is_gone() {
         return Ok(first);
     }

@@ -9,6 +9,7 @@ pub(crate) mod node_state;
 pub(crate) mod notify;
 pub(crate) mod open_run;
 pub(crate) mod pacer;
+pub(crate) mod passing;
 pub(crate) mod past_runs;
 pub(crate) mod pools;
 pub(crate) mod process_list;

@@ -35,7 +35,7 @@ pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> R
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut left = None;
     if let Some(run) = journal.run(run).await?.filter(|run| run.state == RunState::Running) {
-        let lease = journal.lease().await?;
+        let lease = journal.lease_of(&run.id).await?;
         let life = life(&mut journal, &run, lease).await;
         left = Some(described(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
     }
@@ -126,7 +126,7 @@ async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, Le
     if open.is_none() && !rivals {
         return Ok(None);
     }
-    let lease = journal.lease().await?;
+    let lease = journal.lease_of(open.as_ref().map_or("", |open| &open.id)).await?;
     let run = match (open, &lease.run) {
         (None, Some(holder)) => journal.run(holder).await?,
         (open, _) => open,
@@ -156,7 +156,7 @@ async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
     let since = Instant::now();
     while since.elapsed() < DEAD_AFTER {
         sleep(LOOK).await;
-        match timeout(PATIENCE, journal.lease()).await {
+        match timeout(PATIENCE, journal.lease_of(&run.id)).await {
             Ok(Ok(now)) if now == first => {}
             // The heartbeat has moved, or a TOI statement blocks both it and this read.
             _ => return Life::Alive,
@@ -171,7 +171,7 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
         None => (None, Value::Null),
     };
     let title = title_of(&run);
-    let waits = if life == Life::Alive { journal.lease().await.ok().and_then(|lease| lease.waits) } else { None };
+    let waits = if life == Life::Alive { journal.lease_of(&run.id).await.ok().and_then(|it| it.waits) } else { None };
     Ok(OpenRun {
         waits,
         standing: recorded(&run, &body).map(|(plan, state)| Standing::of(&plan, &state)),
@@ -191,7 +191,7 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
 
 /// The plan of an `apply` run, and its state as recorded in the journal entry `body`.
 pub(super) fn recorded(run: &RunRow, body: &Value) -> Option<(RunPlan, State)> {
-    let plan = RunPlan::of(&Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)?);
+    let plan = RunPlan::of(&plan_of(run)?);
     let state = Record::deserialize(&body["state"]).ok()?.state(&plan);
     Some((plan, state))
 }
@@ -227,7 +227,10 @@ fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
 
 /// A run's title, derived from its plan if it has one. The stored title could be forged by anyone who can write to the journal.
 pub(crate) fn title_of(run: &RunRow) -> String {
-    let plan = Some(&run.plan).filter(|_| run.kind == RunKind::Apply);
-    plan.and_then(|plan| serde_json::from_value(plan.clone()).ok())
-        .map_or_else(|| run.title.clone(), |plan: Plan| plan.title())
+    plan_of(run).map_or_else(|| run.title.clone(), |plan| plan.title())
+}
+
+/// The plan of a schema change. `None` for a run of another kind.
+pub(crate) fn plan_of(run: &RunRow) -> Option<Plan> {
+    Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)
 }

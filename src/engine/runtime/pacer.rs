@@ -9,6 +9,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::active_run::ActiveRun;
+use super::journal_writer::JournalError;
 use super::replicas::Replicas;
 use super::signals::Hangup;
 use crate::cluster::Connector;
@@ -112,6 +113,8 @@ impl Pacer {
     ) -> Passage {
         let step = &Step { holds: if heeds.schedule { step.holds.clone() } else { Vec::new() }, ..step.clone() };
         let mut said: Option<(Wait, Instant)> = None;
+        // The lease may say that the run waits, also where that write has failed.
+        let mut may_be_passed = false;
         let (mut passage, mut kept_alive) = (Passage::AtOnce, Instant::now());
         loop {
             let requests = run.writer.requests();
@@ -120,15 +123,28 @@ impl Pacer {
             let hangup = self.hangup.cause().or_else(closed).filter(|_| heeds.hangup);
             match hangup.map(Reason::Stop).or_else(|| self.gate.look(step, &requests, Timestamp::now())) {
                 Some(Reason::Stop(cause)) => return Passage::Stop(cause),
-                Some(reason) => self.announce(run, step, &reason, &mut said).await,
-                None if said.is_some() => {
-                    // A failed write is ignored: it only leaves `schema status` wrong until the next wait.
-                    let _ = run.writer.say_wait(None, false).await;
-                    let seconds = said.take().map_or(0.0, |(_, since)| since.elapsed().as_secs_f64());
-                    self.paused += seconds;
-                    run.reporter.report(Event::Resumed { seconds });
-                    continue;
+                Some(reason) => {
+                    may_be_passed = true;
+                    self.announce(run, step, &reason, &mut said).await;
                 }
+                // Only this write ends the wait. It fails while another run, which has passed this one, is open.
+                None if may_be_passed => match run.writer.say_wait(None, false).await {
+                    Ok(()) => {
+                        may_be_passed = false;
+                        if let Some(seconds) = said.take().map(|(_, since)| since.elapsed().as_secs_f64()) {
+                            self.paused += seconds;
+                            run.reporter.report(Event::Resumed { seconds });
+                        }
+                        continue;
+                    }
+                    Err(error) => {
+                        run.reporter.waiting(&match error {
+                            JournalError::Lost(_) => "Another run has passed this one, and has not ended.".to_owned(),
+                            JournalError::Unwritable(_) => error.to_string(),
+                        });
+                        sleep(LOOK).await;
+                    }
+                },
                 None => match self.lagging(&run.connector, &requests, heeds).await {
                     Some(why) => {
                         run.reporter.waiting(&format!("{why} `schema throttle --max-replica-lag 0` stops waiting."))

@@ -1,14 +1,12 @@
 //! Reads from the journal what a run has applied, also where an earlier version wrote it.
 
-use serde::Deserialize;
-
-use super::open_run::recorded;
+use super::open_run::{plan_of, recorded};
 use crate::cluster::ClusterError;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::plan::Plan;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::files::progress::records;
-use crate::run::{RunKind, RunState, StatementResult, StatementState};
+use crate::run::{RunState, StatementResult, StatementState};
 
 /// The state of each statement of a schema change. Empty for runs of other kinds, and where the journal has no step.
 pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<StatementResult>, ClusterError> {
@@ -26,10 +24,6 @@ pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<S
         result.state = StatementState::PartlyApplied;
     }
     Ok(results)
-}
-
-pub(crate) fn plan_of(run: &RunRow) -> Option<Plan> {
-    Plan::deserialize(&run.plan).ok().filter(|_| run.kind == RunKind::Apply)
 }
 
 /// A run that has stopped between two statements, or was aborted there.

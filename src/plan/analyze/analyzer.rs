@@ -25,8 +25,8 @@ use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
 use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
-    AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, MethodFacts, Parent,
-    PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
+    AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
+    Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
     StatementRole, StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits,
     needs, role, table_copy,
 };
@@ -283,11 +283,14 @@ impl<'c> StatementAnalyzer<'c> {
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = role == StatementRole::Change;
         let with_database = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
+        let child = tree.objects.first().and_then(with_database).zip(applied.after.as_deref());
+        let links = child.map(|(name, table)| Link::all_of(&name, table)).unwrap_or_default();
         let effect = StatementEffect {
             kind: tree.kind,
             object: tree.objects.first().map(|name| name.qualified(database)),
             names: tree.touched().iter().filter_map(with_database).collect(),
             tables: tables_of(tree, database),
+            parents: links.into_iter().map(|link| link.parent).collect(),
             operations: tree.clause_summaries(text),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
         };

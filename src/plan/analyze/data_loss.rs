@@ -124,7 +124,12 @@ pub(crate) fn measured(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> 
                 }
                 _ => (None, None),
             },
-            Lost::Sequence { .. } | Lost::History | Lost::Values { .. } | Lost::Misfits | Lost::Unknown => (None, None),
+            Lost::Sequence { .. }
+            | Lost::History
+            | Lost::Values { .. }
+            | Lost::Misfits
+            | Lost::OldTable { .. }
+            | Lost::Unknown => (None, None),
         };
         found.push(Destroyed { loss, rows, bytes, not_kept: None });
     }

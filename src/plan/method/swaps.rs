@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::parent_hang;
-use super::shadow_table::{AlterStep, ShadowTable, joins_alike};
+use super::shadow_table::kept_swap::KeptTable;
+use super::shadow_table::{AlterStep, ShadowTable, joins_alike, keep_old};
 use crate::ddl::model::{ColumnId, Table};
 use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::plan::facts::TableName;
 use crate::plan::method::decide::copied_beside;
 use crate::plan::{Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy};
 use crate::reason_code;
@@ -60,6 +62,12 @@ pub(crate) fn join(
 ) -> BTreeMap<usize, Vec<ShadowTable>> {
     let (mut swaps, mut first) = (BTreeMap::new(), 0);
     while first < analyses.len() {
+        if let Some((count, reason, tables)) = swap_back(&analyses[first..], situation) {
+            decisions[first..first + count].fill(Decision::new(Method::ShadowTable, vec![reason]));
+            swaps.insert(analyses[first].index, tables);
+            first += count;
+            continue;
+        }
         let last = last_of_group(analyses, decisions, first, situation);
         let has_gap = (first..=last).any(|at| gap(analyses, decisions, at).is_some());
         let is_wanted = has_gap || decisions[first].method == Method::ShadowTable;
@@ -73,17 +81,37 @@ pub(crate) fn join(
         let together = together.and_then(Result::ok).filter(|_| is_whole || is_copied);
         let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation).ok())?;
         let swap = together.map(|tables| (first..=last, tables)).or_else(|| Some((first..=first, alone()?)));
-        let Some((members, tables)) = swap else {
+        let Some((members, mut tables)) = swap else {
             first += 1;
             continue;
         };
         if members.start() != members.end() {
             decisions[members.clone()].fill(shared(analyses, &members, has_gap));
         }
+        if situation.policy.keep_old.is_some() {
+            match steps(&analyses[members.clone()], situation).and_then(|steps| ShadowTable::back_of(&steps)) {
+                Ok(backs) => tables.iter_mut().zip(backs).for_each(|(table, back)| table.back = Some(Box::new(back))),
+                Err(why) => decisions[first].reasons.push(keep_old::not_kept(&why)),
+            }
+        }
         swaps.insert(analyses[first].index, tables);
         first = members.end() + 1;
     }
     swaps
+}
+
+/// Where a kept swap stands in for the first of these statements of a revert: for how many, the reason, and its tables.
+fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize, Reason, Vec<ShadowTable>)> {
+    let back = situation.swap_back_of(&analyses[0])?;
+    let members = &analyses[..analyses.iter().take_while(|it| back.lines.contains(&it.source.line)).count()];
+    let may_run = |it: &Analysis| it.is_valid_change() && matches!(it.methods.alter_step, Some(Ok(_)));
+    let table = |kept: &KeptTable| ShadowTable {
+        statement: members[0].index,
+        children: children(&kept.back.table, situation),
+        ..kept.back.clone()
+    };
+    let tables = back.swap.tables.iter().map(table).collect();
+    members.iter().all(may_run).then(|| (members.len(), keep_old::swapped_back(&back.swap), tables))
 }
 
 /// Gives the first statement of each swap its shadow tables, and counts each table's size and time once.
@@ -92,7 +120,11 @@ pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &
     for statement in statements.iter_mut().filter(|statement| statement.method() == Method::ShadowTable) {
         match swaps.remove(&statement.index) {
             Some(tables) => {
-                copies = tables.iter().map(|table| table.statement).collect();
+                copies = tables.iter().filter(|table| !table.is_kept()).map(|table| table.statement).collect();
+                if copies.is_empty() {
+                    // The kept tables hold only rows that fit them.
+                    statement.late_checks.clear();
+                }
                 statement.execution = Execution::ShadowTable { shadow_tables: tables };
             }
             // These checks are written for a table that the earlier statements have changed. The backfill meets the same rows.
@@ -106,15 +138,24 @@ pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &
 
 /// The shadow tables for these statements, or a sentence on why there are none.
 fn shadow_tables(analyses: &[Analysis], situation: &Situation<'_>) -> Result<Vec<ShadowTable>, String> {
-    let steps = analyses.iter().map(|analysis| match analysis.alter_step(situation) {
-        Some(step) => Ok((analysis.index, step?)),
-        None => Err(String::new()),
-    });
-    let mut tables = ShadowTable::of(&steps.collect::<Result<Vec<_>, String>>()?)?;
+    let mut tables = ShadowTable::of(&steps(analyses, situation)?)?;
     for shadow in &mut tables {
-        shadow.children = situation.sizes.get(&shadow.table).map(|facts| facts.referred_by.clone()).unwrap_or_default();
+        shadow.children = children(&shadow.table, situation);
     }
     Ok(tables)
+}
+
+/// Each statement as a shadow table would run it, with its number.
+fn steps<'a>(analyses: &'a [Analysis], situation: &Situation<'_>) -> Result<Vec<(usize, &'a AlterStep)>, String> {
+    let step = |analysis: &'a Analysis| match analysis.alter_step(situation) {
+        Some(step) => Ok((analysis.index, step?)),
+        None => Err(String::new()),
+    };
+    analyses.iter().map(step).collect()
+}
+
+fn children(table: &TableName, situation: &Situation<'_>) -> Vec<TableName> {
+    situation.sizes.get(table).map(|facts| facts.referred_by.clone()).unwrap_or_default()
 }
 
 /// The place of the last statement that could share a swap with the one at `first`.
@@ -244,6 +285,10 @@ mod tests {
     }
 
     fn planned_on(version: &str, sql: &str, forbid: &[Strategy]) -> Plan {
+        planned_under(version, sql, &Policy { forbid: forbid.to_vec(), ..Policy::default() })
+    }
+
+    fn planned_under(version: &str, sql: &str, policy: &Policy) -> Plan {
         let profile = ServerProfile::of(version.parse().unwrap());
         let analyses = analyzed(sql, "d", &mut Catalog::from_dump(SHOP, profile.settings.clone()), &profile);
         let large = TableFacts {
@@ -255,8 +300,7 @@ mod tests {
         let mut sizes: BTreeMap<_, _> =
             ["p", "c", "u", "tree", "heap"].map(|name| (TableName::new("d", name), large.clone())).into();
         sizes.get_mut(&TableName::new("d", "p")).unwrap().referred_by = vec![TableName::new("d", "c")];
-        let policy = Policy { forbid: forbid.to_vec(), ..Policy::default() };
-        let situation = Situation::new(version, &policy, "galera_schema");
+        let situation = Situation::new(version, policy, "galera_schema");
         build(analyses, &Situation { sizes: &sizes, rolling: Rolling::Nodes(3), ..situation })
     }
 
@@ -306,6 +350,27 @@ mod tests {
         let copy = |table| planned_on("10.11.18", &format!("ALTER TABLE {table} MODIFY price DECIMAL(12,1)"), &[]);
         assert_eq!(swaps(&copy("u")), [["u"]]);
         assert!(copy("p").statements[0].why().contains("can hang the cluster"));
+    }
+
+    #[test]
+    fn an_old_table_is_kept_only_where_it_stays_current() {
+        let retype = "ALTER TABLE p MODIFY price DECIMAL(12,1)";
+        for (sql, why_not) in [
+            (WIDEN.to_owned(), None),
+            (format!("{retype}; ALTER TABLE c ADD n INT; UPDATE p SET name = 'a' WHERE id = 1"), None),
+            (format!("{retype}; ALTER TABLE p COMMENT 'again'"), Some("Statement 2 changes the table again")),
+            (
+                "ALTER TABLE u MODIFY price DECIMAL(9,2), ADD FOREIGN KEY (code) REFERENCES p (id) ON DELETE CASCADE"
+                    .to_owned(),
+                Some("does not act alike"),
+            ),
+        ] {
+            let policy = Policy { keep_old: Some(std::time::Duration::from_secs(60)), ..Policy::default() };
+            let first = &planned_under("10.11.19", &sql, &policy).statements[0];
+            assert_eq!(first.method(), Method::ShadowTable, "{sql}");
+            assert!(first.shadow_tables().iter().all(|table| table.back.is_some() == why_not.is_none()), "{sql}");
+            assert!(why_not.is_none_or(|words| first.why().contains(words)), "{sql}: {}", first.why());
+        }
     }
 
     #[test]

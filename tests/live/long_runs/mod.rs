@@ -1,6 +1,7 @@
 //! Runs that wait: paused, held, outside their window, throttled, detached, and without their terminal.
 
 mod catch_up;
+mod passing;
 mod stall_limit;
 
 use std::io::{BufRead, BufReader, Lines};
@@ -22,7 +23,7 @@ use crate::support::{BINARY, database, program, schema, schema_with, trial, unti
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![
+    let own = vec![
         trial("long_runs::a_roll_waits_for_its_holds_and_its_window", holds_and_window),
         trial("long_runs::a_paused_roll_finishes_its_node_and_is_aborted", paused_and_aborted),
         trial("long_runs::a_row_change_is_paused_killed_and_resumed_detached", row_change),
@@ -33,7 +34,8 @@ pub fn tests() -> Vec<Trial> {
         trial("long_runs::rows_that_the_migration_adds_count_for_its_stall", filled_then_altered),
         catch_up::benchmark(),
         stall_limit::benchmark(),
-    ]
+    ];
+    own.into_iter().chain(passing::tests()).collect()
 }
 
 const INDEX: [&str; 5] = ["apply", "--method", "rsu", "-e", "alter table app.t add index ia (a)"];
@@ -157,6 +159,7 @@ async fn holds_and_window() -> Result<(), Error> {
     says(config, &["apply", "--window", "Mon 01:00-02:00 Europe/Nowhere", "-e", sql], 2, "no time zone");
 
     let mut run = Run::start(config, &apply);
+    let id = run.event("run_started")["run"].as_str().unwrap().to_owned();
     run.waits("hold", "statement 1 on n1");
     let told = || std::fs::read_to_string(sandbox.dir().join("told")).unwrap();
     until("the hold is notified", async || told().contains("Held before statement 1 on n1")).await;
@@ -170,7 +173,9 @@ async fn holds_and_window() -> Result<(), Error> {
     assert!(["different schemas", "Guards", "slave_type_conversions"].iter().all(|it| text.contains(it)), "{text}");
     assert_eq!(shown(&sandbox, "bigint").await, [true, false, false]);
     says(config, &["status"], 0, "modify column on app.t yes no no");
-    says(config, &["apply", "-e", "create table app.u (id int primary key)"], 3, "Held before statement 1 on n2");
+    says(config, &["apply", "-e", "alter table app.t comment 'x'"], 3, "Held before statement 1 on n2");
+    schema_with(config, &["apply", "-e", "create table app.u (id int primary key, n int)"]).expect_code(0);
+    says(config, &["apply", "--method", "rsu", "-e", "alter table app.u add key (n)"], 3, "only some nodes");
 
     // Whoever takes it over keeps its holds.
     drop(run);
@@ -183,7 +188,7 @@ async fn holds_and_window() -> Result<(), Error> {
     run.ends_with(0);
     assert_eq!(shown(&sandbox, "bigint").await, [true; 3]);
     assert_all_home(&sandbox).await;
-    says(config, &["report"], 0, "class=\"rest-paused\"");
+    says(config, &["report", &id], 0, "class=\"rest-paused\"");
     Ok(())
 }
 

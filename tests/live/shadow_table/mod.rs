@@ -1,5 +1,6 @@
 //! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
 
+mod keep_old;
 mod shop;
 mod tripwire;
 
@@ -14,7 +15,7 @@ use crate::running::assert_equal;
 use crate::support::{caught_up, database, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    vec![
+    let own = vec![
         trial("shadow_table::a_family_is_swapped_under_writes", a_family_is_swapped_under_writes),
         trial("shadow_table::a_killed_revert_brings_a_family_back", a_killed_revert_brings_a_family_back),
         trial("shadow_table::resumed_after_a_kill_at_every_step", resumed_after_a_kill_at_every_step),
@@ -24,7 +25,8 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
         trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
-    ]
+    ];
+    own.into_iter().chain(keep_old::tests()).collect()
 }
 
 fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
@@ -32,7 +34,7 @@ fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
 }
 
 fn is_swap(sql: &str) -> bool {
-    sql.starts_with("RENAME TABLE") && sql.contains("galera_schema_old_")
+    sql.starts_with("RENAME TABLE") && sql.contains(", ")
 }
 
 /// The run is also killed with everything prepared for the swap and then aborted, and killed at the swap and then resumed.

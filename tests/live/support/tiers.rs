@@ -75,6 +75,7 @@ const QUICK: &[&str] = &[
     "rows::a_refused_row_change_leaves_nothing",
     "rows::each_row_changes_once_*",
     "shadow_table::a_family_*",
+    "shadow_table::keep_old::a_family_*",
     "shadow_table::updates_of_a_child_*",
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
@@ -95,6 +96,8 @@ const SEARCH: &[&str] = &[
     "oracle::next_series::*",
     "referee::first_seeds_*",
     "shadow_table::aborted_*",
+    "shadow_table::keep_old::aborted_*",
+    "shadow_table::keep_old::resumed_*",
     "shadow_table::resumed_*",
 ];
 
@@ -107,7 +110,8 @@ const SCRIPT: &[&str] = &[
     "oracle::record",
     "oracle::suites_are_predicted",
     "referee::script::*",
-    "releases::record",
+    "releases::record*",
+    "shadow_table::keep_old::benchmark",
 ];
 
 fn matches(pattern: &str, name: &str) -> bool {

@@ -118,6 +118,8 @@ fn ask_on_terminal(question: &Question) -> bool {
 async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     let mut settings = global.settings_to_change("schema migrate", "schema plan", &args.connection)?;
     args.keep.adjust(&mut settings.policy);
+    // A framework sends one statement at a time, so the next one may change the table whose old version would be kept.
+    settings.policy.keep_old = None;
     if !args.dry_run {
         global.recorder.announce("migrate", &settings);
     }

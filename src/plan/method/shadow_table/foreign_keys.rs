@@ -34,6 +34,8 @@ pub enum KeyStage {
     Retired = 3,
     /// On the original table, from the start of the mirror.
     Early = 4,
+    /// On the original table, while it is kept for a swap back.
+    Kept = 5,
 }
 
 /// A foreign key of a table that is swapped.
@@ -180,6 +182,30 @@ pub(super) fn early(
         }
     };
     after.foreign_keys.iter().filter(|key| cascades_alone(table, key, before)).map(link).collect()
+}
+
+/// Checks that writes to the parents change the old and the new table alike, and cannot fail on the old one alone. Such writes fire
+/// no trigger of the table, so nothing would notice. The error is a sentence on why the old table cannot be kept.
+pub(super) fn stay_in_step(
+    table: &TableName,
+    Values { before, after }: Values<'_>,
+    together: &[&TableName],
+) -> Result<(), String> {
+    let lacks = |other: &Table, key: &ForeignKey| {
+        !other.foreign_keys.iter().any(|it| joins_alike(table, key, it) && cascades(key) == cascades(it))
+    };
+    let is_retyped = |id: &ColumnId| {
+        before.column_by_id(*id).map(|old| &old.data_type) != after.column_by_id(*id).map(|new| &new.data_type)
+    };
+    let may_overflow = |key: &ForeignKey| {
+        cascades(key)[1].is_some() && key.columns.iter().any(is_retyped) && !together.contains(&&parent_of(table, key))
+    };
+    let old = before.foreign_keys.iter().filter(|key| lacks(after, key) || may_overflow(key));
+    let new = after.foreign_keys.iter().filter(|key| key.cascades() && lacks(before, key));
+    match old.chain(new).next() {
+        Some(key) => Err(format!("The foreign key `{}` does not act alike on the old and the new table.", key.name)),
+        None => Ok(()),
+    }
 }
 
 /// The names of the new foreign keys to other tables that bring the table's last indexes along.

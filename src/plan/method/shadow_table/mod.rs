@@ -1,9 +1,13 @@
 //! The shadow table method (`SHADOW-TABLE`): a second table gets the new definition, triggers mirror each write into it, chunks
 //! backfill it, and one RENAME swaps it in. The table's triggers and foreign keys stay in force throughout (docs/shadow-table.md).
 //!
-//! `step` reads one ALTER TABLE, `foreign_keys` plans its keys, and `rows` writes the SQL that moves the rows.
+//! `step` reads one ALTER TABLE, `foreign_keys` plans its keys, and `rows` writes the SQL that moves the rows. `keep_old`
+//! decides whether the old table is kept for a swap back, and `mirror_back` writes the triggers that keep it current.
 
 mod foreign_keys;
+pub(in crate::plan) mod keep_old;
+pub(in crate::plan) mod kept_swap;
+mod mirror_back;
 mod rows;
 mod step;
 
@@ -16,7 +20,7 @@ pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
 use super::pt_osc::{Values, shape};
-use super::temporary_names::{OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
+use super::temporary_names::{KEPT_TAG, OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
 use crate::ddl::model::ColumnDefault;
 use crate::plan::facts::TableName;
 
@@ -52,12 +56,27 @@ pub struct ShadowTable {
     /// The shadow table takes over the table's AUTO_INCREMENT counter.
     pub keeps_counter: bool,
     pub rows: RowCopy,
+    /// With `keep_old`: the original table as the shadow table of the revert. From the swap on, its mirror keeps it full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub back: Option<Box<Self>>,
 }
 
 impl ShadowTable {
     /// The shadow tables for neighbouring statements, each given with its number. The error is a sentence on why there are none.
     pub(crate) fn of(steps: &[(usize, &AlterStep)]) -> Result<Vec<Self>, String> {
-        let mut changes: Vec<TableChange<'_>> = Vec::new();
+        Self::for_each_table(steps, TableChange::shadow_table)
+    }
+
+    /// For each table of [`Self::of`], the shadow table that would swap it back. The error is a sentence on why there is none.
+    pub(crate) fn back_of(steps: &[(usize, &AlterStep)]) -> Result<Vec<Self>, String> {
+        Self::for_each_table(steps, TableChange::way_back)
+    }
+
+    fn for_each_table<'s>(
+        steps: &[(usize, &'s AlterStep)],
+        describe: fn(&TableChange<'s>, usize, &[&TableName]) -> Result<Self, String>,
+    ) -> Result<Vec<Self>, String> {
+        let mut changes: Vec<TableChange<'s>> = Vec::new();
         for &(statement, step) in steps {
             match changes.iter_mut().find(|change| *change.table == step.table) {
                 Some(change) => change.follow(statement, step)?,
@@ -67,7 +86,12 @@ impl ShadowTable {
         let changes = foreign_keys::parents_first(changes)?;
         let tables: Vec<&TableName> = changes.iter().map(|change| change.table).collect();
         // Children get the lower numbers, so that dropping the tables in the order of their names works.
-        changes.iter().enumerate().map(|(at, change)| change.shadow_table(tables.len() - at, &tables)).collect()
+        changes.iter().enumerate().map(|(at, change)| describe(change, tables.len() - at, &tables)).collect()
+    }
+
+    /// Whether the shadow table is the old table of an earlier swap, and so needs no backfill.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.tag.starts_with(KEPT_TAG)
     }
 
     /// The table that is filled, and that the mirror triggers write to.
@@ -85,9 +109,19 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "_absent")
     }
 
-    /// The original table's name after the swap.
+    /// For a kept table: the table that gets a row for each write that the kept one cannot hold.
+    pub(crate) fn unfit(&self) -> TableName {
+        shadow_name(&self.table, &self.tag, UNFIT)
+    }
+
+    /// The name that exists from the swap until the clean-up. It is the original table, or an empty one if that is kept.
     pub(crate) fn old(&self) -> TableName {
         TableName::new(&self.table.database, format!("{OLD_TABLE_PREFIX}{}", self.tag))
+    }
+
+    /// The original table's name after the swap.
+    pub(crate) fn retired(&self) -> TableName {
+        self.back.as_ref().map_or_else(|| self.old(), |back| back.shadow())
     }
 
     /// The name that a column of the original table has in the shadow table.
@@ -95,6 +129,8 @@ impl ShadowTable {
         self.renamed.iter().find(|(old, _)| old.eq_ignore_ascii_case(column)).map_or(column, |(_, new)| new)
     }
 }
+
+const UNFIT: &str = "_unfit";
 
 fn shadow_name(table: &TableName, tag: &str, ending: &str) -> TableName {
     TableName::new(&table.database, format!("{SHADOW_TABLE_PREFIX}{tag}{ending}"))
@@ -142,25 +178,44 @@ impl<'s> TableChange<'s> {
 
     /// `together` are all tables of the swap.
     fn shadow_table(&self, number: usize, together: &[&TableName]) -> Result<ShadowTable, String> {
-        let Values { before, after } = self.values;
-        let tag = format!("{number}_{}", short_digest(&format!("{} {}", self.table, self.statement)));
+        let tag = self.tag(number);
         let draft = shadow_name(self.table, &tag, "_draft");
-        let renamed = self.values.pairs().filter(|(old, new)| old.name != new.name);
+        let alters = self.steps.iter().filter_map(|step| step.statement_on(&draft)).collect();
+        Ok(ShadowTable { alters, ..self.described(tag, self.values, together)? })
+    }
+
+    /// The change in the other direction, whose shadow table is the original table.
+    fn way_back(&self, number: usize, together: &[&TableName]) -> Result<ShadowTable, String> {
+        foreign_keys::stay_in_step(self.table, self.values, together)?;
+        let Values { before, after } = self.values;
+        // Objects are found by the tag in their names, so this one must not contain the tag of the change itself.
+        let tag = format!("{KEPT_TAG}{number}_{}", short_digest(&self.tag(number)));
+        self.described(tag, Values { before: after, after: before }, together)
+    }
+
+    fn tag(&self, number: usize) -> String {
+        format!("{number}_{}", short_digest(&format!("{} {}", self.table, self.statement)))
+    }
+
+    fn described(&self, tag: String, values: Values<'_>, together: &[&TableName]) -> Result<ShadowTable, String> {
+        let Values { before, after } = values;
+        let renamed = values.pairs().filter(|(old, new)| old.name != new.name);
         Ok(ShadowTable {
             table: self.table.clone(),
             statement: self.statement,
-            alters: self.steps.iter().filter_map(|step| step.statement_on(&draft)).collect(),
+            alters: Vec::new(),
             shape: shape(after),
-            foreign_keys: foreign_keys::of_shadow(self.table, self.values, together)?,
-            restricting: foreign_keys::restricting(self.table, self.values),
-            early: foreign_keys::early(self.table, self.values, together)?,
-            with_implicit_index: foreign_keys::with_implicit_index(self.table, self.values),
+            foreign_keys: foreign_keys::of_shadow(self.table, values, together)?,
+            restricting: foreign_keys::restricting(self.table, values),
+            early: foreign_keys::early(self.table, values, together)?,
+            with_implicit_index: foreign_keys::with_implicit_index(self.table, values),
             renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             children: Vec::new(),
             keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))
                 && !self.steps.iter().any(|step| step.sets_counter),
-            rows: RowCopy::of(self.table, &tag, self.values, &self.steps[0].zone)?,
+            rows: RowCopy::of(self.table, &tag, values, &self.steps[0].zone)?,
             tag,
+            back: None,
         })
     }
 }

@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::shadow_name;
+use super::{UNFIT, shadow_name};
 use crate::ddl::ast::KeyType;
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Key, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text};
 use crate::dml::{Chunks, KeyColumn, KeyKind, key_kind};
 use crate::plan::facts::TableName;
+use crate::plan::method::temporary_names::KEPT_TAG;
 use crate::plan::{GUARD_PREFIX, LateCheck, OWN_SESSION, Values};
 use crate::sql::quote_name;
 
@@ -44,6 +45,17 @@ pub struct Mirror {
     pub body: String,
 }
 
+impl Mirror {
+    fn of(tag: &str, (event, body): (&str, String)) -> Self {
+        Self {
+            trigger: format!("{GUARD_PREFIX}m{tag}_{}", event.to_ascii_lowercase()),
+            event: event.to_owned(),
+            // Without its shadow table (error 1146) a trigger does nothing, so one statement starts or ends all mirrors at once.
+            body: format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END; {body} END"),
+        }
+    }
+}
+
 impl RowCopy {
     /// `zone` is the migration's time zone. The error is a sentence on why the rows cannot be copied.
     pub(super) fn of(table: &TableName, tag: &str, values: Values<'_>, zone: &str) -> Result<Self, String> {
@@ -60,6 +72,13 @@ impl RowCopy {
         let has_timestamp = sql.key.columns.iter().any(|(old, _)| old.data_type.base == BaseType::Timestamp);
         let zone = if has_timestamp { "'+00:00'" } else { zone };
         let (checksums, compared) = values.checksums(&table.quoted(), &sql.shadow);
+        let is_untouched = sql.is_untouched(table, values.before);
+        let in_zone =
+            if values.depend_on_zone() { format!("SET STATEMENT time_zone = {zone} FOR ") } else { String::new() };
+        let mirrors = match tag.starts_with(KEPT_TAG) {
+            true => sql.mirrors_back(values, &is_untouched, &in_zone, &shadow_name(table, tag, UNFIT)),
+            false => sql.mirrors(&is_untouched, &in_zone),
+        };
         Ok(Self {
             // `exists_to_in` would read the whole shadow table for each chunk. Foreign key checks put the parents' keys into the
             // write set, so that certification sees a delete of a parent on another node.
@@ -68,7 +87,7 @@ impl RowCopy {
                  time_zone = {zone}, foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 1, \
                  optimizer_switch = 'exists_to_in=off'"
             ),
-            mirrors: sql.mirrors(tag, &sql.is_untouched(table, values.before), values.depend_on_zone().then_some(zone)),
+            mirrors: ["INSERT", "UPDATE", "DELETE"].into_iter().zip(mirrors).map(|it| Mirror::of(tag, it)).collect(),
             parts: Chunks {
                 table: table.clone(),
                 shown: Some(SOURCE.to_owned()),
@@ -214,8 +233,8 @@ fn comparable(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String>
 }
 
 /// Writes the pieces of SQL that triggers and backfill share. `row` is NEW, OLD, or the alias of the original table.
-struct RowSql<'t> {
-    shadow: String,
+pub(super) struct RowSql<'t> {
+    pub(super) shadow: String,
     targets: Vec<Target<'t>>,
     key: RowKey<'t>,
 }
@@ -234,7 +253,7 @@ impl RowSql<'_> {
         self.targets.iter().map(value).collect()
     }
 
-    fn same_row(&self, row: &str) -> String {
+    pub(super) fn same_row(&self, row: &str) -> String {
         let equal = self.key.columns.iter().filter_map(|(old, new)| {
             let value = comparable(&old.data_type, &new.data_type, &format!("{row}.{}", quote_name(&old.name)))?;
             Some(format!("{}.{} = {value}", self.shadow, quote_name(&new.name)))
@@ -259,36 +278,45 @@ impl RowSql<'_> {
         format!("EXISTS (SELECT 1 FROM {table} AS {SOURCE} USE INDEX ({index}) WHERE {all} LOCK IN SHARE MODE)")
     }
 
-    /// The triggers. With `zone`, they convert in that time zone and not in the client's.
-    fn mirrors(&self, tag: &str, is_untouched: &str, zone: Option<&str>) -> Vec<Mirror> {
-        let insert = |verb: &str, row: &str| format!("{} VALUES ({})", self.insert(verb), self.values(row).join(", "));
+    pub(super) fn insert_row(&self, verb: &str, row: &str) -> String {
+        format!("{} VALUES ({})", self.insert(verb), self.values(row).join(", "))
+    }
+
+    /// An UPDATE, and not DELETE and INSERT, which would cascade to the children.
+    pub(super) fn update_row(&self) -> String {
         let assignments = self.targets.iter().filter_map(|target| match target {
             Target::Copied { old, new } => Some(format!("{} = {}", quote_name(&new.name), converted(old, new, "NEW"))),
             Target::Zero { .. } => None,
         });
-        let (shadow, same_row) = (&self.shadow, self.same_row("OLD"));
-        // An UPDATE, and not DELETE and INSERT, which would cascade to the children.
-        let update = format!("UPDATE {shadow} SET {} WHERE {same_row}", assignments.collect::<Vec<_>>().join(", "));
-        let delete = format!("DELETE FROM {shadow} WHERE {same_row}");
+        let assignments = assignments.collect::<Vec<_>>().join(", ");
+        format!("UPDATE {} SET {assignments} WHERE {}", self.shadow, self.same_row("OLD"))
+    }
+
+    pub(super) fn delete_row(&self) -> String {
+        format!("DELETE FROM {} WHERE {}", self.shadow, self.same_row("OLD"))
+    }
+
+    /// The statement that fails with error 1146, and so ends the trigger, while the shadow table is missing.
+    pub(super) fn probe(&self) -> String {
+        format!("DO (SELECT 1 FROM {} LIMIT 0)", self.shadow)
+    }
+
+    /// The statements of the triggers after INSERT, UPDATE and DELETE. `in_zone` makes one convert in the migration's time zone.
+    fn mirrors(&self, is_untouched: &str, in_zone: &str) -> [String; 3] {
         // Writing the old row first puts its key into the client's write set, so that a chunk on another node loses against it.
         // What IGNORE lets pass here is overwritten or deleted by the next statement, which is strict.
-        let old_row = insert("INSERT IGNORE", "OLD");
-        let in_zone = zone.map_or_else(String::new, |zone| format!("SET STATEMENT time_zone = {zone} FOR "));
-        let mirror = |event: &str, body: String| Mirror {
-            trigger: format!("{GUARD_PREFIX}m{tag}_{}", event.to_ascii_lowercase()),
-            event: event.to_owned(),
-            // Without its shadow table (error 1146) a trigger does nothing, so one statement starts or ends all mirrors at once.
-            body: format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END; {body} END"),
-        };
+        let old_row = self.insert_row("INSERT IGNORE", "OLD");
         // The replay of a backfill sets its columns to NULL (error 1048), and fills them again in the same transaction. The
         // handler stands around the UPDATE alone, because it would also catch the warning 1048 of INSERT IGNORE.
         let update = format!(
-            "BEGIN DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF; {in_zone}{update}; END"
+            "BEGIN DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF; {in_zone}{}; END",
+            self.update_row()
         );
-        vec![
-            mirror("INSERT", format!("{in_zone}{};", insert("INSERT", "NEW"))),
-            mirror("UPDATE", format!("IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;")),
-            mirror("DELETE", format!("{in_zone}{old_row}; {in_zone}{delete};")),
+        [
+            format!("{in_zone}{};", self.insert_row("INSERT", "NEW")),
+            // The probe comes first: on a kept table this trigger still fires after the swap, when the table has other columns.
+            format!("{}; IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;", self.probe()),
+            format!("{in_zone}{old_row}; {in_zone}{};", self.delete_row()),
         ]
     }
 }

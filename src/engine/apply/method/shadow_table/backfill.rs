@@ -125,7 +125,7 @@ impl ShadowTableDriver<'_> {
     async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         done(wait_until_clear(cx).await)?;
         self.relink(cx, &table.table, &[], &table.early).await?;
-        triggers::make_mirrors(&mut cx.nodes, table, &self.setup(table)).await?;
+        triggers::make_mirrors(&mut cx.nodes, table, &table.table, &self.setup(table)).await?;
         // The table itself is renamed there and back. That makes certification refuse every transaction that wrote to it before
         // the mirror began, and has not committed yet.
         let live = &table.table;

@@ -6,7 +6,7 @@ use super::{ShadowTableDriver, exists};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::shadow_table::surroundings::Surroundings;
-use crate::plan::{KeyStage, Link};
+use crate::plan::{KeptTable, KeyStage, Link};
 use crate::server_error;
 use crate::sql::hex_text;
 
@@ -20,6 +20,9 @@ pub(super) struct Handover {
     pub(super) surroundings: Surroundings,
     /// The swap has happened. This is saved before the old tables are dropped, which show it until then.
     pub(super) swapped: bool,
+    /// The old tables that are kept after the swap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) kept: Vec<KeptTable>,
 }
 
 impl ShadowTableDriver<'_> {

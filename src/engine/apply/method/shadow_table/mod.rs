@@ -6,14 +6,16 @@
 mod backfill;
 mod foreign_keys;
 mod handover;
+pub(crate) mod keep_old;
 mod rename;
 mod swap;
 mod triggers;
 
 use super::toi;
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::shadow_table::kept::exists;
 use crate::plan::facts::TableName;
 use crate::plan::{PlannedStatement, ShadowTable};
 use crate::run::{Answer, Direction, Fault};
@@ -67,7 +69,10 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
-        answered(Box::pin(self.fill_all(cx)).await)
+        match self.is_swap_back() {
+            true => answered(Box::pin(self.link_kept_tables(cx)).await),
+            false => answered(Box::pin(self.fill_all(cx)).await),
+        }
     }
 
     /// Gives the shadow tables the triggers and the children of their tables, and swaps them in on all nodes.
@@ -125,11 +130,6 @@ impl<'a> ShadowTableDriver<'a> {
     fn setup(&self, table: &ShadowTable) -> String {
         format!("{}; {}", self.before, table.rows.settings)
     }
-}
-
-async fn exists(session: &mut Session, table: &TableName) -> Result<bool, ClusterError> {
-    const TABLE: &str = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
-    Ok(!session.query_with(TABLE, (&table.database, &table.table)).await?.is_empty())
 }
 
 /// How many nodes have a table.

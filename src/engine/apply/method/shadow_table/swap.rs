@@ -1,6 +1,7 @@
 //! The swap of shadow tables, the clean-up after it, and the rollback before it.
 
 use super::handover::Handover;
+use super::triggers::Text;
 use super::{Halt, ShadowTableDriver, done, exists, on_nodes, triggers};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
@@ -30,17 +31,24 @@ impl ShadowTableDriver<'_> {
                 return Err(failed(format!("Somebody has removed the mirror of {} on a node.", table.table)).into());
             }
         }
-        self.renew_proof(cx).await?;
+        if self.is_swap_back() {
+            self.prove_kept_tables(cx).await?;
+        } else {
+            self.renew_proof(cx).await?;
+        }
         for table in self.tables {
             self.raise_counter(cx, table).await?;
             // Without statistics the server would choose wrong indexes for the new table.
             self.send(cx, format!("ANALYZE TABLE {}", table.shadow().quoted()), "").await?;
         }
         let surroundings = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await?.map_err(failed)?;
-        let handover = Handover { surroundings, swapped: false };
+        let handover = Handover { surroundings, swapped: false, kept: self.prepare_to_keep(cx).await? };
         self.save_handover(cx, Some(&handover)).await?;
         for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers) {
             triggers::make_stand_ins(&mut cx.nodes, table, own).await?;
+            if table.back.is_some() {
+                triggers::rewrite(cx, table, own, Text::UntilSwap).await?;
+            }
             let (first, second) = own_parent(table);
             self.relink(cx, &table.shadow(), &first, &second).await?;
         }
@@ -50,7 +58,10 @@ impl ShadowTableDriver<'_> {
         for table in self.tables {
             self.relink(cx, &table.table, &table.restricting, &retired(table)).await?;
         }
-        let pairs = |table: &ShadowTable| [(table.table.clone(), table.old()), (table.shadow(), table.table.clone())];
+        let pairs = |table: &ShadowTable| {
+            let sign = table.back.as_ref().map(|_| (table.draft(), table.old()));
+            [(table.table.clone(), table.retired()), (table.shadow(), table.table.clone())].into_iter().chain(sign)
+        };
         let swap = self.rename(cx, &self.tables.iter().flat_map(pairs).collect::<Vec<_>>()).await?;
         let swapped = match self.replay_for_swap(cx).await {
             Some(failure) => failure,
@@ -94,7 +105,7 @@ impl ShadowTableDriver<'_> {
         for table in self.tables {
             // The swap says IF EXISTS, so it passes over a shadow table that somebody has dropped at the last moment.
             if on_nodes(&mut cx.nodes, &table.table).await? < cx.nodes.len() {
-                let text = format!("A node lacks {} after the swap. Its rows are in {}.", table.table, table.old());
+                let text = format!("A node lacks {} after the swap. Its rows are in {}.", table.table, table.retired());
                 return Err(Fault::new(FaultKind::Unknown, text).into());
             }
         }
@@ -102,10 +113,12 @@ impl ShadowTableDriver<'_> {
         self.release_parents(cx).await;
         for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers).rev() {
             if exists(cx.nodes.writer_observer().await?, &table.old()).await? {
-                triggers::move_names(&mut cx.nodes, table, own).await?;
+                triggers::move_names(cx, table, own).await?;
             }
-            self.drop_tables(cx, [table.old()].into_iter()).await?;
-            triggers::restore_texts(cx, table, own).await?;
+            self.set_kept_table_aside(cx, table).await?;
+            self.drop_tables(cx, [table.old(), table.draft()].into_iter()).await?;
+            triggers::rewrite(cx, table, own, Text::Final).await?;
+            triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
         }
         let of_children = self.moves(cx, &handover).await?.into_iter().map(|[_, during, last]| (during, last));
         let own = self.tables.iter().flat_map(|table| &table.foreign_keys).map(|key| &key.link);
@@ -115,6 +128,7 @@ impl ShadowTableDriver<'_> {
         });
         self.relink_all(cx, of_children.chain(own).collect()).await?;
         self.forget_marks(cx).await?;
+        self.record_kept_tables(cx, handover.kept).await?;
         Ok(self.save_handover(cx, None).await?)
     }
 
@@ -122,11 +136,15 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
         // Dropping a shadow table ends its mirror on all nodes at once.
-        self.drop_tables(cx, self.tables.iter().rev().flat_map(|table| [table.draft(), table.shadow()])).await?;
+        for table in self.tables.iter().rev() {
+            let unfit = table.back.as_deref().unwrap_or(table).unfit();
+            self.drop_tables(cx, [table.shadow(), table.draft(), unfit].into_iter()).await?;
+        }
         for table in self.tables {
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
             self.relink(cx, &table.table, &table.early, &[]).await?;
         }
+        self.record_kept_tables(cx, Vec::new()).await?;
         Ok(self.forget_marks(cx).await?)
     }
 
@@ -138,7 +156,10 @@ impl ShadowTableDriver<'_> {
         }
         let moves = self.moves(cx, &handover).await?;
         self.relink_all(cx, moves.into_iter().map(|[first, during, _]| (during, first)).collect()).await?;
-        for table in self.tables {
+        for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers) {
+            if table.back.is_some() {
+                triggers::rewrite(cx, table, own, Text::AsBefore).await?;
+            }
             triggers::drop_temporary(&mut cx.nodes, table, &table.shadow()).await?;
         }
         Ok(self.save_handover(cx, None).await?)
@@ -146,7 +167,7 @@ impl ShadowTableDriver<'_> {
 
     /// Drops the remaining foreign keys of the old tables, whose rows are stale now.
     async fn release_parents(&self, cx: &mut Context<'_>) {
-        for table in self.tables {
+        for table in self.tables.iter().filter(|table| table.back.is_none()) {
             // An error is no obstacle: the keys also go when the old table is dropped, a moment later.
             let _ = self.unlink(cx, &table.old()).await;
         }

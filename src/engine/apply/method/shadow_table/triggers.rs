@@ -9,6 +9,8 @@
 //! | the start       | is free              | the trigger, on the original table               |
 //! | the swap        | exists               | its stand-in, on the new table                   |
 //! | the drop of it  | is free              | the trigger under its own name, on the new table |
+//!
+//! An original table that is kept goes on getting writes after the swap, so its triggers are tied to that name too.
 
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::Context;
@@ -24,11 +26,16 @@ pub(super) async fn temporary(session: &mut Session, table: &ShadowTable) -> Res
     Ok(listed(session, &table.table).await?.iter().filter(|(it, _)| it.name.contains(&table.tag)).count())
 }
 
-/// Makes the mirror triggers on every node. `setup` gives them their `sql_mode`.
-pub(super) async fn make_mirrors(nodes: &mut Nodes, table: &ShadowTable, setup: &str) -> Result<(), ClusterError> {
-    let (database, on) = (quote_name(&table.table.database), table.table.quoted());
+/// Makes the mirror triggers of `table` on the table `on`, on every node. `setup` gives them their `sql_mode`.
+pub(super) async fn make_mirrors(
+    nodes: &mut Nodes,
+    table: &ShadowTable,
+    on: &TableName,
+    setup: &str,
+) -> Result<(), ClusterError> {
     for node in 0..nodes.len() {
-        let there = listed(nodes.observer(node).await?, &table.table).await?;
+        let there = listed(nodes.observer(node).await?, on).await?;
+        let (database, on) = (quote_name(&on.database), on.quoted());
         for mirror in &table.rows.mirrors {
             let moment = format!("AFTER {}", mirror.event);
             // The mirror comes first: the table's own trigger may add a child, whose parent must be in the shadow table by then.
@@ -83,40 +90,60 @@ pub(super) async fn make_stand_ins(
 }
 
 /// After the swap: moves each trigger's name from the old table to the new one. There it fires once the old table is dropped.
-pub(super) async fn move_names(nodes: &mut Nodes, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), ClusterError> {
+pub(super) async fn move_names(
+    cx: &mut Context<'_>,
+    table: &ShadowTable,
+    own: &[OwnTrigger],
+) -> Result<(), ClusterError> {
     let database = &table.table.database;
-    for node in 0..nodes.len() {
-        for (at, trigger) in own.iter().enumerate() {
+    for (at, trigger) in own.iter().enumerate() {
+        // Replicas lose the trigger with the old table, unless that is kept.
+        let gtid = if table.back.is_some() { binlog::next_free(cx).await? } else { None };
+        let nodes = &mut cx.nodes;
+        for node in 0..nodes.len() {
             let source = of_stand_in(nodes, node, table, at).await?;
             let source = source.ok_or_else(|| missing(nodes, node, &stand_in(table, at)))?;
-            if table_of(nodes, node, database, &trigger.name).await?.is_some_and(|on| on == table.old().table) {
-                drop_trigger(nodes, node, database, &trigger.name, None).await?;
+            if table_of(nodes, node, database, &trigger.name).await?.is_some_and(|on| on == table.retired().table) {
+                drop_trigger(nodes, node, database, &trigger.name, gtid).await?;
             }
-            let sql = source.create(&trigger.name, trigger, &table.table, &Switch::After.around(table, &source.body));
+            let sql = source.create(&trigger.name, trigger, &table.table, &Switch::Unless.around(table, &source.body));
             on_node(nodes, node, &source.setup, &sql, None).await?;
         }
     }
     Ok(())
 }
 
-/// After the old table is dropped: gives each trigger its own text back, and drops the stand-ins.
-pub(super) async fn restore_texts(
+/// The text that [`rewrite`] gives to a table's own triggers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Text {
+    /// Before the swap of a table that is kept: they stop firing at the swap.
+    UntilSwap,
+    /// Their own text, after a swap that has not happened.
+    AsBefore,
+    /// Their own text, on the new table. Replicas get the triggers from these statements alone.
+    Final,
+}
+
+/// Makes each trigger that has a stand-in again under its own name, in its place.
+pub(super) async fn rewrite(
     cx: &mut Context<'_>,
     table: &ShadowTable,
     own: &[OwnTrigger],
+    text: Text,
 ) -> Result<(), ClusterError> {
-    // Backwards, so that each can be put before the next one. Replicas get the triggers from these statements alone.
+    // Backwards, so that each can be put before the next one.
     for (at, trigger) in own.iter().enumerate().rev() {
         let place = precedes(own.get(at + 1).filter(|next| next.moment == trigger.moment));
-        let gtid = binlog::next_free(cx).await?;
+        let gtid = if text == Text::Final { binlog::next_free(cx).await? } else { None };
         for node in 0..cx.nodes.len() {
-            // Without its stand-in a trigger is restored already.
             let Some(source) = of_stand_in(&mut cx.nodes, node, table, at).await? else { continue };
-            let sql = source.create(&trigger.name, trigger, &table.table, &format!("{place}{}", source.body));
+            let body =
+                if text == Text::UntilSwap { Switch::Unless.around(table, &source.body) } else { source.body.clone() };
+            let sql = source.create(&trigger.name, trigger, &table.table, &format!("{place}{body}"));
             on_node(&mut cx.nodes, node, &source.setup, &sql, gtid).await?;
         }
     }
-    drop_temporary(&mut cx.nodes, table, &table.table).await
+    Ok(())
 }
 
 fn stand_in(table: &ShadowTable, number: usize) -> String {
@@ -147,11 +174,11 @@ fn precedes(next: Option<&OwnTrigger>) -> String {
     next.map_or_else(String::new, |next| format!("PRECEDES {} ", quote_name(&next.name)))
 }
 
-/// When a trigger's body runs: while the old table exists, or after it is dropped.
+/// When a trigger's body runs: while the old table's name exists, or while it is free.
 #[derive(Clone, Copy)]
 enum Switch {
     While,
-    After,
+    Unless,
 }
 
 impl Switch {
@@ -159,7 +186,7 @@ impl Switch {
     const TAIL: &str = "\n; END IF; END";
 
     fn head(self, table: &ShadowTable) -> String {
-        let not = if matches!(self, Self::After) { "NOT " } else { "" };
+        let not = if matches!(self, Self::Unless) { "NOT " } else { "" };
         format!(
             "BEGIN DECLARE galera_schema_old BOOL DEFAULT TRUE; BEGIN DECLARE EXIT HANDLER FOR 1146 SET galera_schema_old = \
              FALSE; DO (SELECT 1 FROM {} LIMIT 0); END; IF {not}galera_schema_old THEN\n",

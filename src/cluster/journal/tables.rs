@@ -1,0 +1,107 @@
+//! Makes the journal's tables, and upgrades those that an earlier release has made.
+
+use std::time::Duration;
+
+use super::{Journal, RETRIES, is_conflict};
+use crate::cluster::ClusterError;
+
+/// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
+/// once it is released. It may be run twice, and it only adds, so that earlier releases can still use the journal.
+const UPGRADES: [&str; 1] = [
+    "CREATE TABLE IF NOT EXISTS {db}.kept_swap (run varchar(40) NOT NULL, unit int unsigned NOT NULL, until datetime NOT NULL, \
+     body longblob NOT NULL, PRIMARY KEY (run, unit)) ENGINE=InnoDB",
+];
+
+impl Journal {
+    /// Makes the database and the tables of version 1 where they are missing. May be repeated, and by several at a time.
+    ///
+    /// # Errors
+    /// When a privilege is missing or no node can be asked.
+    pub async fn create(&mut self) -> Result<(), ClusterError> {
+        let is_whole = format!("SELECT COUNT(*) FROM {}", self.whole_journal());
+        if matches!(self.count(&is_whole).await?, Some(1..)) {
+            return Ok(());
+        }
+        self.execute_all(&first_version(&self.database)).await
+    }
+
+    /// Like [`Self::create`], and runs the upgrade steps that are missing. An account that may not do so keeps the version it finds.
+    ///
+    /// # Errors
+    /// As [`Self::create`].
+    pub(crate) async fn create_latest(&mut self) -> Result<(), ClusterError> {
+        match self.upgrade().await {
+            Err(error) if error.is_denied() => self.create().await,
+            done => done,
+        }
+    }
+
+    async fn upgrade(&mut self) -> Result<(), ClusterError> {
+        let db = self.database.clone();
+        let version = format!("SELECT IFNULL(MAX(number), 1) FROM {db}.version, {}", self.whole_journal());
+        let found = self.count(&version).await?.unwrap_or(1);
+        if found == 1 {
+            self.create().await?;
+        }
+        for (number, step) in (2..).zip(UPGRADES).filter(|(number, _)| *number > found) {
+            // The version is recorded after its step, so a process that dies in between leaves the step to the next one.
+            self.execute_all(&[
+                format!(
+                    "CREATE TABLE IF NOT EXISTS {db}.version (number int unsigned NOT NULL PRIMARY KEY) ENGINE=InnoDB"
+                ),
+                step.replace("{db}", &db),
+                format!("INSERT IGNORE INTO {db}.version VALUES ({number})"),
+            ])
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// A FROM clause that gives one row if all of version 1 is there, and fails if a table is missing.
+    fn whole_journal(&self) -> String {
+        format!(
+            "{db}.lease WHERE name = 'cluster' AND NOT EXISTS (SELECT 1 FROM {db}.run WHERE 0) AND NOT EXISTS (SELECT 1 FROM \
+             {db}.journal WHERE 0)",
+            db = self.database
+        )
+    }
+
+    /// Runs statements that may be repeated, and that another process may be running at the same time.
+    async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
+        for statement in statements {
+            let mut tries = RETRIES;
+            while let Err(error) = self.session().await?.execute(statement, Some(Duration::from_secs(60))).await {
+                tries -= 1;
+                if tries == 0 || !is_conflict(&error) {
+                    return Err(error);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The statements that make the tables of version 1. Whoever finds the lease's row finds all of them.
+fn first_version(database: &str) -> [String; 5] {
+    [
+        format!("CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.run (id varchar(40) NOT NULL, kind varchar(16) NOT NULL, state varchar(16) NOT \
+             NULL, title text NOT NULL, plan longtext NOT NULL DEFAULT '', summary longtext, holder text NOT NULL, token bigint unsigned \
+             NOT NULL, started datetime(6) NOT NULL, ended datetime(6), PRIMARY KEY (id)) ENGINE=InnoDB"
+        ),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.journal (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, token bigint \
+             unsigned NOT NULL, at datetime(6) NOT NULL, step varchar(64) NOT NULL, body longtext NOT NULL, PRIMARY KEY (run, \
+             seq)) ENGINE=InnoDB"
+        ),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {database}.lease (name varchar(32) NOT NULL, token bigint unsigned NOT NULL, beat bigint \
+             unsigned NOT NULL, run varchar(40), holder text, taken datetime(6), PRIMARY KEY (name)) ENGINE=InnoDB"
+        ),
+        // A row that was lost must not bring back tokens that were given out.
+        format!(
+            "INSERT IGNORE INTO {database}.lease (name, token, beat) SELECT 'cluster', COALESCE(MAX(token), 0), 0 FROM {database}.run"
+        ),
+    ]
+}

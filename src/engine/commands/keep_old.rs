@@ -1,0 +1,54 @@
+//! Old tables that are kept after their swap, as `status`, `revert` and `purge` deal with them.
+
+use serde_json::{Value, json};
+
+use crate::cluster::Connector;
+use crate::cluster::journal::NewRun;
+use crate::config::Settings;
+use crate::engine::apply::method::shadow_table::keep_old::drop_kept;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::journal_writer::JournalWriter;
+pub(crate) use crate::engine::runtime::shadow_table::kept::kept_swaps;
+use crate::engine::runtime::shadow_table::kept::obstacle;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::KeptSwap;
+use crate::run::{Outcome, RunKind, RunState};
+
+/// The kept swaps that `is_wanted` takes, each with a sentence on why it cannot be swapped back, if so.
+pub(crate) async fn judged(
+    connector: &Connector,
+    settings: &Settings,
+    is_wanted: impl Fn(&KeptSwap) -> bool,
+) -> Vec<(KeptSwap, Option<String>)> {
+    let mut judged = Vec::new();
+    // A journal that cannot be read is reported by the caller, which reads it too.
+    for swap in kept_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
+        let obstacle = obstacle(connector, &swap).await;
+        judged.push((swap, obstacle));
+    }
+    judged
+}
+
+/// Drops the old tables of these swaps under the lease. What a killed process leaves is dropped by the next one.
+pub(crate) async fn purge(swaps: &[KeptSwap], connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+    let names: Vec<String> = swaps.iter().map(KeptSwap::names).collect();
+    let new = NewRun { kind: RunKind::Purge, title: format!("old tables of {}", names.join(", ")), plan: Value::Null };
+    let mut writer = JournalWriter::begin(connector, settings, new).await?;
+    let all: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
+    // The journal's node accepts writes, also where the others have `read_only`.
+    let writable = writer.thread().await.map(|(node, _)| node);
+    let mut nodes = Nodes::new(connector.clone(), &all, writable.as_deref())?;
+    let mut dropped = Ok(());
+    for swap in swaps {
+        dropped = dropped.and(drop_kept(&mut nodes, writer.database(), swap).await);
+    }
+    nodes.leave().await;
+    let (state, summary) = match &dropped {
+        Ok(()) => (RunState::Done, json!({ "outcome": Outcome::Done })),
+        Err(error) => (RunState::Failed, json!({ "text": error.to_string() })),
+    };
+    // The lease times out by itself if this fails.
+    let _ = writer.finish(state, &summary).await;
+    let stopped = |error| Failure::new(ExitCode::Resumable, format!("Not all old tables were dropped: {error}"));
+    dropped.map_err(|error| stopped(error).hint("Repeat the command."))
+}

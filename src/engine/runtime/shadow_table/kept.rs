@@ -1,0 +1,93 @@
+//! Reads which old tables are kept after their swap, and whether they can still be swapped back.
+
+use super::own_triggers::listed;
+use crate::cluster::facts::table_ids;
+use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
+use crate::config::Settings;
+use crate::plan::facts::TableName;
+use crate::plan::{KeptSwap, KeptTable, thousands};
+use crate::verify::{Definition, Scope};
+
+/// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.
+pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<KeptSwap>, ClusterError> {
+    let sql = format!(
+        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body, CAST(until AS CHAR), until <= UTC_TIMESTAMP() FROM \
+         {journal}.kept_swap ORDER BY until"
+    );
+    let rows = match session.query(&sql).await {
+        // No run of this version has used the journal yet, or the account may only plan.
+        Err(error) if error.is_missing_table() || error.is_denied() => return Ok(Vec::new()),
+        rows => rows?,
+    };
+    let mut swaps = Vec::new();
+    for row in rows.iter() {
+        let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
+        let swap: KeptSwap = serde_json::from_str(&row.get::<String>(0)?).map_err(damaged)?;
+        let mut has_expired = row.get(2)?;
+        for kept in &swap.tables {
+            has_expired |= !exists(session, &kept.back.shadow()).await?;
+        }
+        swaps.push(KeptSwap { until: row.get(1)?, has_expired, ..swap });
+    }
+    Ok(swaps)
+}
+
+/// Like [`read`], on the first node that answers.
+pub(crate) async fn kept_swaps(connector: &Connector, settings: &Settings) -> Result<Vec<KeptSwap>, ClusterError> {
+    let (journal, mut found) = (quote_name(&settings.journal.database), Ok(Vec::new()));
+    for node in connector.nodes() {
+        found = connector.observe(node, async |session| read(session, &journal).await).await;
+        if found.is_ok() {
+            break;
+        }
+    }
+    found
+}
+
+/// A sentence on why the old tables cannot be swapped back; `None` if they can.
+pub(crate) async fn obstacle(connector: &Connector, swap: &KeptSwap) -> Option<String> {
+    let found = connector.observe_all(async |session| obstacle_on(session, swap).await).await;
+    found.into_iter().find_map(|found| found.unwrap_or_else(|error| Some(error.to_string())))
+}
+
+async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<String>, ClusterError> {
+    session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+    for KeptTable { back, ids, definition } in &swap.tables {
+        let (table, node) = (&back.table, session.node().to_owned());
+        let triggers = listed(session, table).await?;
+        let is_mirrored =
+            back.rows.mirrors.iter().all(|mirror| triggers.iter().any(|(it, _)| it.name == mirror.trigger));
+        // The swap back gives the table of unfit writes the draft's name, so that no more come.
+        let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.draft() };
+        if !(is_mirrored && exists(session, &back.shadow()).await? && exists(session, &unfit).await?) {
+            return Ok(Some(format!("Node {node} lacks the old table of {table}, or its triggers.")));
+        }
+        if fingerprint(session, table).await? != *definition {
+            return Ok(Some(format!("Somebody has altered {table} since.")));
+        }
+        if Some(&table_ids(session, table).await?) != ids.get(&node) {
+            return Ok(Some(format!(
+                "{table} was truncated or rebuilt since, or node {node} has had a state transfer."
+            )));
+        }
+        let count = session.query(&format!("SELECT COUNT(*) FROM {}", unfit.quoted())).await?.scalar::<u64>()?;
+        if let Some(count @ 1..) = count {
+            return Ok(Some(format!(
+                "Only the new definition of {table} can hold {} write(s) since.",
+                thousands(count)
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// The fingerprint of a table's definition, as `verify` compares it.
+pub(crate) async fn fingerprint(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
+    let seen = snapshot(session, &Scope::of_tables(vec![table.clone()])).await?;
+    Ok(seen.table(&table.database, &table.table).and_then(Definition::fingerprint))
+}
+
+pub(crate) async fn exists(session: &mut Session, table: &TableName) -> Result<bool, ClusterError> {
+    const TABLE: &str = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    Ok(!session.query_with(TABLE, (&table.database, &table.table)).await?.is_empty())
+}

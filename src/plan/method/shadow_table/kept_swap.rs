@@ -1,0 +1,56 @@
+//! The record of a swap whose old tables are kept.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use super::ShadowTable;
+
+/// A swap whose old tables are kept, as the journal records it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptSwap {
+    pub id: SwapId,
+    /// The numbers of all statements that the swap has brought.
+    pub statements: Vec<usize>,
+    /// Parents stand before their children.
+    pub tables: Vec<KeptTable>,
+    /// When the time ends, in UTC.
+    #[serde(skip)]
+    pub until: String,
+    /// The time is over, or somebody has dropped an old table. What is left goes without a question.
+    #[serde(skip)]
+    pub has_expired: bool,
+}
+
+/// A run, and the number of the first statement of one of its swaps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SwapId {
+    pub run: String,
+    pub statement: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptTable {
+    /// The old table as the shadow table of the revert.
+    pub back: ShadowTable,
+    /// InnoDB's ids of the table in use, by node. TRUNCATE fires no trigger, but gives the table new ids.
+    pub ids: BTreeMap<String, Vec<u64>>,
+    /// The fingerprint of the definition that the run has left.
+    pub definition: Option<String>,
+}
+
+impl KeptSwap {
+    /// The tables in use, for a message.
+    pub(crate) fn names(&self) -> String {
+        self.tables.iter().map(|kept| kept.back.table.to_string()).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// A kept swap that a revert takes back.
+#[derive(Clone, Debug)]
+pub struct SwapBack {
+    pub swap: KeptSwap,
+    /// The lines of the revert's SQL that hold the inverses of its statements.
+    pub lines: RangeInclusive<usize>,
+}

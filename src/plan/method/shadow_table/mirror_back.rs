@@ -1,0 +1,69 @@
+//! The triggers that keep an old table current after the swap. Unlike the mirror before the swap, they let every write succeed: one
+//! that the old table cannot hold is only counted, and ends the possibility to swap back.
+
+use super::rows::RowSql;
+use crate::ddl::model::Column;
+use crate::ddl::rewrite::safe_conversions::{conversion, stored};
+use crate::plan::Values;
+use crate::plan::facts::TableName;
+use crate::server_error;
+use crate::sql::quote_name;
+
+const FITS: &str = "galera_schema_fits";
+
+impl RowSql<'_> {
+    /// The statements of the triggers after INSERT, UPDATE and DELETE. `values` lead from the table in use to the kept one.
+    pub(super) fn mirrors_back(
+        &self,
+        values: Values<'_>,
+        is_untouched: &str,
+        in_zone: &str,
+        unfit: &TableName,
+    ) -> [String; 3] {
+        let quietly = |sql: &str| format!("BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; {sql} END;");
+        // The swap back takes the table `unfit` away first. From then on such a write must fail, or it would be lost.
+        let count = format!(
+            "BEGIN DECLARE EXIT HANDLER FOR 1146 SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = 'The table is being \
+             reverted, and its old definition cannot hold this row; try again'; INSERT INTO {} VALUES (); END;",
+            server_error::LOCK_WAIT_TIMEOUT,
+            unfit.quoted()
+        );
+        let body = |write: String, after_failure: &str| {
+            let (probe, write) = (self.probe(), quietly(&write));
+            format!(
+                "BEGIN DECLARE {FITS} BOOL DEFAULT FALSE; {probe}; {write} IF NOT {FITS} THEN {count}{after_failure} END IF; END;"
+            )
+        };
+        let (check, delete) = (self.round_trip(values, in_zone), format!("{in_zone}{};", self.delete_row()));
+        let update = format!("{in_zone}{}; {check}", self.update_row());
+        [
+            body(format!("{in_zone}{}; {check}", self.insert_row("INSERT", "NEW")), ""),
+            // A stale row would still follow its old parent's cascades, so it is removed.
+            body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly(&delete)),
+            body(format!("{delete} SET {FITS} = TRUE;"), ""),
+        ]
+    }
+
+    /// The statement that finds out whether the change would turn the kept row into the client's row again. The server rounds some
+    /// values without an error, such as a third decimal, or `'007'` in a number.
+    fn round_trip(&self, values: Values<'_>, in_zone: &str) -> String {
+        let may_differ = |(live, kept): &(&Column, &Column)| {
+            let storage = |it: &Column| (it.data_type.clone(), it.nullable, it.auto_increment, it.generated.is_some());
+            live.generated.is_none() && storage(live) != storage(kept)
+        };
+        let is_equal = |(live, kept): (&Column, &Column)| {
+            let column = format!("{}.{}", self.shadow, quote_name(&kept.name));
+            let again = conversion(&kept.data_type, &live.data_type, &column).map_or(column, |it| it.value);
+            let written = stored(&live.data_type, &format!("NEW.{}", quote_name(&live.name)));
+            format!(" AND CAST({again} AS BINARY) <=> CAST({written} AS BINARY)")
+        };
+        match values.pairs().filter(may_differ).map(is_equal).collect::<String>() {
+            conditions if conditions.is_empty() => format!("SET {FITS} = TRUE;"),
+            conditions => format!(
+                "{in_zone}SELECT COUNT(*) INTO {FITS} FROM {} WHERE {}{conditions} LOCK IN SHARE MODE;",
+                self.shadow,
+                self.same_row("NEW")
+            ),
+        }
+    }
+}
