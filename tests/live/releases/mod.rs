@@ -6,6 +6,7 @@
 mod cases;
 mod cluster_state;
 mod interface;
+mod progress;
 mod record;
 mod saved_plans;
 mod stored_runs;
@@ -22,6 +23,7 @@ use crate::upgrade::with_two;
 pub fn tests() -> Vec<Trial> {
     let mut tests = vec![
         trial("releases::record", record::record),
+        trial("releases::record_progress", progress::record),
         trial("releases::commands_and_flags_are_still_there", interface::commands_and_flags_are_still_there),
         trial("releases::json_fields_are_still_there", interface::json_fields_are_still_there),
     ];
@@ -35,6 +37,13 @@ pub fn tests() -> Vec<Trial> {
         ]);
         if release.keeps_drops() {
             tests.push(trial(&name("kept_objects_come_back"), move || stored_runs::kept_objects_come_back(release)));
+        }
+        if release.0 >= 3 {
+            tests.extend([
+                trial(&name("a_folder_goes_on"), move || progress::a_folder_goes_on(release)),
+                trial(&name("a_refused_migrate_goes_on"), move || progress::a_refused_migrate_goes_on(release)),
+                trial(&name("a_paused_run_is_resumed"), move || progress::a_paused_run_is_resumed(release)),
+            ]);
         }
         for case in CASES.iter().filter(|case| case.since <= release.0) {
             let name = |test: &str| name(&format!("{}_{test}", case.name.replace('-', "_")));

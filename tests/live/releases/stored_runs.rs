@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::cases::{Case, assert_like_plain, checksum, set_up};
 use super::cluster_state::{Placeholders, load};
 use super::{Release, interface};
+use crate::folders::value;
 use crate::servers;
 use crate::support::{PATIENCE, Ran, Shared, schema, schema_with, shared, until};
 use crate::upgrade::{Site, new, old};
@@ -15,7 +16,7 @@ use crate::upgrade::{Site, new, old};
 /// The rows of the tables that were dropped and kept.
 pub const KEPT_ROWS: u32 = 20;
 
-async fn loaded(release: Release, folder: &str) -> Shared {
+pub async fn loaded(release: Release, folder: &str) -> Shared {
     let sandbox = shared().await;
     load(&sandbox, &Placeholders::of(&sandbox).await, release, folder).await;
     sandbox
@@ -57,8 +58,14 @@ pub async fn finished_runs_are_read(release: Release) -> Result<(), Error> {
             schema(&sandbox, &["report", id, "--out", page.to_str().unwrap()]).expect_code(0);
             assert!(std::fs::read_to_string(page).unwrap().contains(id));
         }
-        // The next run goes into the same journal.
-        schema(&sandbox, &["apply", "--yes", "-e", "CREATE DATABASE next"]).expect_code(0);
+        // The next run goes into the same journal, and upgrades it. A process may die before it has recorded a step.
+        for database in ["next", "after_a_kill"] {
+            schema(&sandbox, &["apply", "--yes", "-e", &format!("CREATE DATABASE {database}")]).expect_code(0);
+            let version =
+                "select max(number) + (select count(*) from galera_schema.kept_swap) from galera_schema.version";
+            assert_eq!(value(&sandbox, version).await?, "2");
+            sandbox.nodes()[0].execute("delete from galera_schema.version").await?;
+        }
     }
     Ok(())
 }
